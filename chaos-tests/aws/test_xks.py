@@ -148,7 +148,12 @@ def test_an_access_key_works_for_one_api_and_one_namespace(store):
             "401 AuthenticationFailed"
         }
     xks, unsuitable = {"kind": "xks"}, new_key(algorithm="aes-256-gcm")
-    for fields in [xks | {"session": True}, xks | {"keys": []}, xks | {"keys": [unsuitable]}, {"roles": [], "keys": ["k"]}]:
+    for fields in [
+        xks | {"session": True},
+        xks | {"keys": []},
+        xks | {"keys": [unsuitable]},
+        {"roles": [], "keys": ["k"]},
+    ]:
         assert NATIVE.send("POST", "access-keys", {"name": "a"} | fields)[0] == 422
 
 
@@ -192,7 +197,9 @@ def test_one_faulty_application_blocks_no_other(store):
     made = store.ok(f"keys/{key}/encrypt", HELLO)
     stranger = Store(credential=store.credential | {"secret_access_key": "x" * 44})
     for _ in range(330):
-        assert store.error(f"keys/{key}/decrypt", made | {"authenticationTag": b64(bytes(16))}) == "400 InvalidCiphertext"
+        assert (
+            store.error(f"keys/{key}/decrypt", made | {"authenticationTag": b64(bytes(16))}) == "400 InvalidCiphertext"
+        )
     for _ in range(90):
         assert stranger.error("health") == "401 AuthenticationFailed"
     assert [store.ok(f"keys/{key}/decrypt", made) for _ in ENDPOINTS] == [HELLO] * 3

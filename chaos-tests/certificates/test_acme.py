@@ -123,7 +123,10 @@ def test_an_order_is_ready_at_once_and_is_logged(client):
 def test_names_are_checked_when_ordering_and_when_finalizing(client):
     for name in ["b.shop.example", "x.y.a.shop.example", "bank.example", "10.0.0.1", ""]:
         assert problem(client.order("www.a.shop.example", name)) == "rejectedIdentifier"
-    assert problem(client.send("newOrder", {"identifiers": [{"type": "ip", "value": "10.0.0.1"}]})) == "unsupportedIdentifier"
+    assert (
+        problem(client.send("newOrder", {"identifiers": [{"type": "ip", "value": "10.0.0.1"}]}))
+        == "unsupportedIdentifier"
+    )
     assert problem(client.order("www.a.shop.example", notAfter="2999-01-01T00:00:00Z")) == "malformed"
     order = client.order("www.a.shop.example")
     for csr in [
@@ -191,4 +194,6 @@ def test_revoking_needs_the_names_or_the_key(client):
     assert client.revoke(other).ok
     assert problem(client.revoke(other)) == "alreadyRevoked"
     assert is_revoked(client.ca, other)
-    assert send(f"GET /v1/audit/entries?serial={other.serial_number:x}").json()["entries"][0]["action"] == "revoke_issued"
+    assert (
+        send(f"GET /v1/audit/entries?serial={other.serial_number:x}").json()["entries"][0]["action"] == "revoke_issued"
+    )

@@ -130,7 +130,10 @@ def test_an_intermediate_under_an_outside_root(tmp_path):
     def certify(extensions):
         (tmp_path / "ca.csr").write_text(api(f"POST {path}/csr")["csr"])
         (tmp_path / "extensions").write_text(extensions)
-        shell("openssl x509 -req -in ca.csr -CA root.pem -CAkey root.key -days 2 -extfile extensions -out ca.pem", tmp_path)
+        shell(
+            "openssl x509 -req -in ca.csr -CA root.pem -CAkey root.key -days 2 -extfile extensions -out ca.pem",
+            tmp_path,
+        )
         return (tmp_path / "ca.pem").read_text()
 
     as_ca = "basicConstraints=critical,CA:true,pathlen:0\nkeyUsage=keyCertSign,cRLSign"
@@ -162,7 +165,9 @@ def test_bad_requests_get_their_reason():
         (request("www.shop.example", common_name="bank.example"), {}, 403, "bank.example"),
         (request("www.shop.example"), {"ttl": "8d"}, 403, "7d"),
     ]:
-        response = send(f"POST /v1/cas/{ca['name']}/profiles/web/sign", {"csr": csr.public_bytes(PEM).decode()} | fields)
+        response = send(
+            f"POST /v1/cas/{ca['name']}/profiles/web/sign", {"csr": csr.public_bytes(PEM).decode()} | fields
+        )
         assert (response.status_code, reason in response.json()["detail"]) == (status, True), response.text
     foreign = issue(create_ca())
     for field in ["certificate", "serial"]:
@@ -172,7 +177,10 @@ def test_bad_requests_get_their_reason():
 def test_an_existing_key_never_becomes_a_cas_key():
     api("POST /v1/keys", {"name": "ca-taken", "algorithm": "ecdsa-p256"})
     assert send("POST /v1/cas", {"name": "taken", "subject": "CN=a"}).status_code == 409
-    assert send("POST /v1/keys", {"name": "k", "algorithm": "ecdsa-p256", "purpose": "certificate_authority"}).status_code == 422
+    assert (
+        send("POST /v1/keys", {"name": "k", "algorithm": "ecdsa-p256", "purpose": "certificate_authority"}).status_code
+        == 422
+    )
 
 
 def test_a_disabled_key_serves_no_outdated_list():
@@ -205,7 +213,9 @@ def test_vaults_routes():
     assert (certificate.not_valid_after_utc - certificate.not_valid_before_utc).days == 7
     assert ["TTL" in warning for warning in signed["warnings"]] == [True]
 
-    data = vault("POST issue/web", {"common_name": "c.shop.example", "ip_sans": "10.0.0.1", "format": "der"}).json()["data"]
+    data = vault("POST issue/web", {"common_name": "c.shop.example", "ip_sans": "10.0.0.1", "format": "der"}).json()[
+        "data"
+    ]
     key = serialization.load_der_private_key(base64.b64decode(data["private_key"]), None)
     certificate = x509.load_der_x509_certificate(base64.b64decode(data["certificate"]))
     assert certificate.public_key() == key.public_key()
@@ -214,5 +224,7 @@ def test_vaults_routes():
     assert x509.load_der_x509_crl(vault("GET crl", token=None).content) == fetch_list(ca["name"])
     assert x509.load_der_x509_certificate(vault("GET ca", token=None).content) == load(ca["certificate"])
     assert vault("GET ca/pem", token=None).text == ca["certificate"]
-    denied = send(f"POST /v1/{ca['name']}/sign/web", {"csr": csr, "alt_names": "bank.example"}, address=os.environ["VAULT_ADDR"])
+    denied = send(
+        f"POST /v1/{ca['name']}/sign/web", {"csr": csr, "alt_names": "bank.example"}, address=os.environ["VAULT_ADDR"]
+    )
     assert denied.status_code == 403

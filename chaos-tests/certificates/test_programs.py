@@ -52,14 +52,17 @@ def test_caddy_obtains_and_renews_while_the_leader_is_killed(folder):
     profile = api("GET /v1/cas/internal/profiles/web")
     limits = {field: profile[field] for field in ["requesters", "dns_names", "usages"]}
     api("PUT /v1/cas/internal/profiles/web", limits | {"max_ttl": "15s"})
-    options = f"{{\nadmin off\nauto_https disable_redirects\nhttps_port {port}\nrenew_interval 1s\ndefault_bind 127.0.0.1\n}}\n"
+    options = f"{{\nadmin off\nauto_https disable_redirects\nhttps_port {port}\n"
+    options += "renew_interval 1s\ndefault_bind 127.0.0.1\n}\n"
     (folder / "Caddyfile").write_text(options + (folder / "Caddyfile").read_text())
     context, serials = ssl.create_default_context(cafile=folder / "root.pem"), set()
 
     def count_serials():
         with (
             contextlib.suppress(OSError),
-            context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="app.shop.example") as tls,
+            context.wrap_socket(
+                socket.create_connection(("127.0.0.1", port)), server_hostname="app.shop.example"
+            ) as tls,
         ):
             serials.add(tls.getpeercert()["serialNumber"])
         return len(serials)

@@ -142,14 +142,18 @@ def root_serial(world, key):
 def outside_certificate(world, key):
     request = x509.load_pem_x509_csr(world.setup("show_ca_csr", profile(key))["csr"].encode())
     now = datetime.datetime.now(datetime.UTC)
-    builder = x509.CertificateBuilder(request.subject, request.subject, request.public_key(), 1, now, now.replace(year=2096))
+    builder = x509.CertificateBuilder(
+        request.subject, request.subject, request.public_key(), 1, now, now.replace(year=2096)
+    )
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
     signed = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
     return {"certificate": signed.public_bytes(serialization.Encoding.PEM).decode()}
 
 
 def acme_binding(world, key):
-    return {"{acme_binding}": world.setup("create_acme_binding", profile(key) | ACME_BINDING | {"name": unique("b")})["kid"]}
+    return {
+        "{acme_binding}": world.setup("create_acme_binding", profile(key) | ACME_BINDING | {"name": unique("b")})["kid"]
+    }
 
 
 NATIVE = {

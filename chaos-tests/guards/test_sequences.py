@@ -207,7 +207,9 @@ def test_no_other_operation_uses_or_changes_a_cas_key(walk):
     tables = {"native": generators.NATIVE, "vault": generators.VAULT, "aws": generators.AWS, "kmip": generators.KMIP}
     # These kinds of key are those of the requests that sign, release or replace material.
     kinds = ["signing", "imported", "pending", "kmip", "kmip-pair", "renamed", "rsa", "hmac", "deriving", "agreeing"]
-    chosen = re.compile(r"sign|csr|store_cert|mac|export|back_?up|import|rotat|name|^Get$|derive|agree|wrap$", re.IGNORECASE)
+    chosen = re.compile(
+        r"sign|csr|store_cert|mac|export|back_?up|import|rotat|name|^Get$|derive|agree|wrap$", re.IGNORECASE
+    )
     key, tried = walk.key("authority"), 0
     before = walk.observe(key)
     for protocol, table in tables.items():

@@ -218,7 +218,12 @@ class World:
     def authority_key(self, kind):
         """The key of a CA, whose name is the key's without `ca-`."""
         ca = self.setup("create_ca", {"name": unique(kind), "subject": "CN=a", "external": kind == "outside"})
-        rules = {"requesters": [self.actor.principal], "dns_names": ["*.example"], "usages": ["server"], "max_ttl": "1h"}
+        rules = {
+            "requesters": [self.actor.principal],
+            "dns_names": ["*.example"],
+            "usages": ["server"],
+            "max_ttl": "1h",
+        }
         self.setup("put_profile", {"{ca}": ca["name"], "{profile}": "web"} | rules)
         return Key(ca["key"], str(uuid.UUID(self.setup("show_key", {"{name}": ca["key"]})["id"])), kind)
 
