@@ -78,7 +78,7 @@ test("OIDC signs in the browser that started it, and no other", async (t) => {
   await follow(page, "Continue with certified");
   await logIn(page);
   await see(page, "user:certified/alice");
-  assert.deepEqual(await page.locator("header nav a").allInnerTexts(), ["Overview", "Keys", "Approvals"]);
+  assert.deepEqual(await page.locator("header nav a").allInnerTexts(), ["Overview", "Keys", "Certificates", "Approvals"]);
 
   const started = await fetch(new URL("/v1/auth/oidc/certified/start", consoleUrl), { redirect: "manual" });
   const other = await newPage(browser, t);

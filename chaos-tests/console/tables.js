@@ -68,7 +68,12 @@ const TABLES = {
   async "Who can use the key"(page) {
     const { purpose } = await get(keyRoute(page));
     const rows = new Map();
-    for (const action of [...{ encrypt_decrypt: ["encrypt", "decrypt"], sign_verify: ["sign"] }[purpose], "export_key"]) {
+    const actions = {
+      encrypt_decrypt: ["encrypt", "decrypt", "export_key"],
+      sign_verify: ["sign", "export_key"],
+      certificate_authority: ["revoke_issued"],
+    };
+    for (const action of actions[purpose]) {
       for (const access of (await api(`POST ${scope(page)}/who-can`, { action, key: page.key_name })).subjects) {
         const id = [access.subject, access.scope, access.by, access.conditional].join(" ");
         rows.set(id, { ...access, actions: [...(rows.get(id)?.actions ?? []), action] });

@@ -160,12 +160,12 @@ test("an auditor downloads a report that verifies", async (t) => {
 test("each role sees only what it may, and browsing causes no denial", async (t) => {
   await api("POST /v1/keys", { name: "roles" });
   const expectations = [
-    ["user", "/v1", ["Overview", "Keys", "Approvals"], ["Try"]],
-    ["officer", "/v1", ["Overview", "Keys", "Approvals"], ["Edit", "Rotate", "Disable", "Mark compromised", "Schedule destruction"]],
-    ["auditor", "/v1", ["Overview", "Keys", "Audit", "Access", "Approvals", "Cluster"], []],
+    ["user", "/v1", ["Overview", "Keys", "Certificates", "Approvals"], ["Try"]],
+    ["officer", "/v1", ["Overview", "Keys", "Certificates", "Approvals"], ["Edit", "Rotate", "Disable", "Mark compromised", "Schedule destruction"]],
+    ["auditor", "/v1", ["Overview", "Keys", "Certificates", "Audit", "Access", "Approvals", "Cluster"], []],
     ["operator", "/v1", ["Overview", "Access", "Approvals", "Cluster"], null],
     ["admin", "/v1", ["Overview", "Access", "Approvals"], null],
-    ["auditor", "/v1/namespaces/billing", ["Overview", "Keys", "Audit", "Access", "Approvals"], null],
+    ["auditor", "/v1/namespaces/billing", ["Overview", "Keys", "Certificates", "Audit", "Access", "Approvals"], null],
   ];
   for (const [role, scope, sections, actions] of expectations) {
     const token = await api(`POST ${scope}/tokens`, { name: role, roles: [role] });

@@ -326,10 +326,13 @@ impl Row<'_> {
                 .and_then(|it| it.values().next())
                 .map_or(Value::Null, |it| it["example"].clone());
         }
-        let resources = self.tenant.resources.iter();
-        let body = resources.fold(self.line.body.to_owned(), |body, (name, resource)| {
-            body.replace(&format!("${name}"), &resource.to_string())
-        });
+        // Longer names go first, because `$ca` is also the start of `$capsule`.
+        let mut resources: Vec<_> = self.tenant.resources.iter().collect();
+        resources.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
+        let body =
+            resources.into_iter().fold(self.line.body.to_owned(), |body, (name, resource)| {
+                body.replace(&format!("${name}"), &resource.to_string())
+            });
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{body}: {error}"))
     }
 

@@ -51,6 +51,7 @@ Purpose = Literal[
     "raw",
     "opaque",
     "public_only",
+    "certificate_authority",
 ]
 KeyState = Literal[
     "pending_import",
