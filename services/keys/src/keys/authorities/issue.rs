@@ -153,12 +153,7 @@ fn authorize(
         return Err(Error::NotFound(format!("{profile}the CA {ca}").into()));
     };
     if !is_requester(&rules, authz.caller()) {
-        let message = format!(
-            "you ({}) are not among the requesters of the profile {profile}",
-            authz.caller().principal
-        );
-        let may_know = authz.is_allowed(Right::ShowKey, &authz.resource().scope)?;
-        return Err(if may_know { Error::ForbiddenBySetting(message) } else { Error::Forbidden });
+        return Err(Error::Forbidden);
     }
     authz.require_unforbidden(Right::SignCertificate)?;
     Ok((Signer::load(authz, found)?, rules))
