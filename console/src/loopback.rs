@@ -22,10 +22,12 @@ const CONNECTIONS_MAX: usize = 128;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Console {
-    /// Serves the console, but not the API, over plain HTTP until the future is dropped.
-    pub async fn serve_on_loopback(self, listener: TcpListener) {
+    /// Serves the console over plain HTTP until the future is dropped. Of the API it serves only
+    /// `downloads`, the public files to which its pages link.
+    pub async fn serve_on_loopback(self, listener: TcpListener, downloads: axum::Router) {
         let router = Self { is_https: false, ..self }
             .router()
+            .merge(downloads)
             .route("/", get(async || Redirect::to("/ui/")));
         let mut connections = JoinSet::new();
         loop {

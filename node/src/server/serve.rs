@@ -124,7 +124,8 @@ pub(super) fn serve(
     let console = web_console::Console::new(router.clone(), gateway.clone());
     if let Some(port) = plain_console {
         let listener = port.listen()?;
-        tasks.spawn(until_stopped(console.clone().serve_on_loopback(listener).boxed()));
+        let downloads = api::revocation_list_router(gateway.clone());
+        tasks.spawn(until_stopped(console.clone().serve_on_loopback(listener, downloads).boxed()));
     }
     if let Some(port) = crl {
         let router = api::revocation_list_router(gateway.clone());
