@@ -1,10 +1,11 @@
 //! Errors carry structured details, whether the key service or the state machine rejects the request.
 
-use gateway::NewKey;
+use crypto::raw_aes::Cipher;
+use gateway::{NewKey, requests};
 use model_types::limits::DESCRIPTION_MAX;
-use model_types::{Operation, Span, State, Version};
-use pipeline::{EntityKind, ErrorDetail};
-use service_fixture::{Outcome, new_key};
+use model_types::{CipherMode, Operation, Span, State, Version};
+use pipeline::{EntityKind, Error, ErrorDetail};
+use service_fixture::{Outcome, key_name, new_key};
 
 use crate::support::{KeyRequests, start_node};
 
@@ -67,4 +68,18 @@ fn errors_distinguish_disabled_from_scheduled_for_destruction() {
         root.encrypt(name).assert_detail(&expected);
         root.transition(name, Operation::Suspend).assert_detail(&expected);
     }
+}
+
+#[test]
+fn a_raw_request_reports_an_unsuitable_key_before_a_forbidden_mode() {
+    let node = start_node();
+    let root = node.root();
+    root.create_key(new_key("k")).unwrap();
+    let result = root.send(&requests::RawEncrypt {
+        name: key_name("k"),
+        plaintext: crypto::SecretBytes::random(16).unwrap(),
+        cipher: Cipher::new(CipherMode::Ecb),
+        version: None,
+    });
+    assert!(matches!(result, Err(Error::UnsupportedForKey(_))), "{result:?}");
 }

@@ -28,6 +28,11 @@ pub trait OperationItem: Sync {
         &[]
     }
 
+    /// Runs before the key's algorithm and state are checked, so that it can hide them from the caller.
+    fn check_access(&self, _: &AuthorizationContext<'_>, _: &model::Key) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Runs every check that needs no key material, so that a dry run finds the same errors.
     fn check(&self, key: &model::Key) -> Result<(), Error>;
 
@@ -109,10 +114,11 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
             let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
-            condition(authz, &key)?;
+            items[0].check_access(authz, &key)?;
             // If the key or its primary version does not allow this operation at all, fail the
             // whole request instead of each batch item separately.
             check_key(&key, items[0].key_use(), true)?;
+            condition(authz, &key)?;
             if items.iter().all(|item| item.version_selector() == VersionSelector::default()) {
                 finder.check(&key, items[0].key_use())?;
             }

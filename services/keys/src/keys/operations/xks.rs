@@ -19,7 +19,7 @@ use super::restrictions;
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::{KeyService, load_shared_key};
 
-/// What AWS needs to know of a key.
+/// The result of the XKS operation `GetKeyMetadata`.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct XksKeyMetadata {
     pub is_enabled: bool,
@@ -78,16 +78,8 @@ impl KeyService {
     ) -> Result<XksCiphertext, Error> {
         let mut iv = [0; xks::IV_BYTES];
         crypto::random(&mut iv).map_err(|error| internal(error.into()))?;
-        let condition = |authz: &AuthorizationContext<'_>, key: &model::Key| {
-            check_external_key(authz, key)?;
-            // The integrity value promises AWS that the ciphertext can be decrypted.
-            if needs_integrity_value {
-                restrictions::check_use(authz, key, KeyUse::RawDecrypt)?;
-            }
-            Ok(())
-        };
         let item = Encryption { plaintext, aad, iv, needs_integrity_value };
-        let done = self.perform_if(request, name, &[&item], &condition).await?.remove(0)?;
+        let done = self.perform(request, name, &[&item]).await?.remove(0)?;
         let mut bytes = done.output.bytes;
         let integrity_value = bytes.last_chunk().copied().filter(|_| needs_integrity_value);
         bytes.truncate(bytes.len() - integrity_value.map_or(0, |value: [u8; 32]| value.len()));
@@ -102,7 +94,7 @@ impl KeyService {
         aad: &[u8],
     ) -> Result<VersionedOutput, Error> {
         let item = Decryption { ciphertext, aad };
-        self.perform_if(request, name, &[&item], &check_external_key).await?.remove(0)
+        self.perform(request, name, &[&item]).await?.remove(0)
     }
 }
 
@@ -149,6 +141,19 @@ impl OperationItem for Encryption<'_> {
         self.aad
     }
 
+    fn check_access(
+        &self,
+        authz: &AuthorizationContext<'_>,
+        key: &model::Key,
+    ) -> Result<(), Error> {
+        check_external_key(authz, key)?;
+        // The integrity value promises AWS that the ciphertext can be decrypted.
+        if self.needs_integrity_value {
+            restrictions::check_use(authz, key, KeyUse::RawDecrypt)?;
+        }
+        Ok(())
+    }
+
     fn check(&self, _: &model::Key) -> Result<(), Error> {
         Ok(())
     }
@@ -184,6 +189,14 @@ impl OperationItem for Decryption<'_> {
 
     fn aad(&self) -> &[u8] {
         self.aad
+    }
+
+    fn check_access(
+        &self,
+        authz: &AuthorizationContext<'_>,
+        key: &model::Key,
+    ) -> Result<(), Error> {
+        check_external_key(authz, key)
     }
 
     fn check(&self, key: &model::Key) -> Result<(), Error> {
