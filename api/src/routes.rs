@@ -33,7 +33,7 @@ pub fn router(gateway: Gateway<Services>) -> Router {
     with_documentation(table()).router(RestFrontend::new(gateway))
 }
 
-/// Builds the router of the plain HTTP listener, which serves only what CAs publish.
+/// Builds the router of the plain HTTP listener, which serves only CA certificates and CRLs.
 pub fn revocation_list_router(gateway: Gateway<Services>) -> Router {
     public_authority_routes(RouteTable::default()).router(RestFrontend::new(gateway))
 }
@@ -78,7 +78,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(delete("/v1/cluster/nodes/{id}", Action::RemoveNode, "Remove a node permanently")
             .query(&[members::FORCE, members::HSM_LOST]), members::remove_node)
         .on(get("/v1/cluster/exposures/{id}", Action::ListExposedVersions, "List the key versions that a node's lost HSM can unwrap")
-            .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::ExposedVersions>(), members::exposed_versions)
+            .query(pagination::PAGE).returns::<wire::ExposedVersions>(), members::exposed_versions)
         .on(post("/v1/cluster/nodes/{id}/cordon", Action::CordonNode, "Prevent a node from becoming leader")
             .returns::<wire::NodeStatus>(), members::cordon)
         .on(post("/v1/cluster/nodes/{id}/uncordon", Action::UncordonNode, "Allow a node to become leader again")
@@ -110,7 +110,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(post("/v1/cluster/drills", Action::RecordDrill, "Record the result of a restore drill")
             .takes::<wire::DrillResult>().returns::<wire::Drill>(), backup::record_drill)
         .on(get("/v1/cluster/tombstones", Action::ListTombstones, "List the keys and versions that a restore must not bring back")
-            .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Tombstones>(), backup::tombstones)
+            .query(pagination::PAGE).returns::<wire::Tombstones>(), backup::tombstones)
         .on(get("/v1/cluster/settings", Action::ShowSettings, "Show the settings of the cluster")
             .returns::<wire::Settings>(), settings::show)
         .on(patch("/v1/cluster/settings", Action::UpdateSettings, "Change the settings of the cluster")
@@ -153,7 +153,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(post("/v1/audit/sinks", Action::CreateSink, "Send the audit log to a file, syslog, a webhook or an OTLP collector")
             .takes::<wire::Extended<wire::CreateSink, wire::SinkTransport>>().creates::<wire::Sink>(), sinks::create)
         .on(get("/v1/audit/sinks", Action::ListSinks, "List the sinks")
-            .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Sinks>(), sinks::list)
+            .query(pagination::PAGE).returns::<wire::Sinks>(), sinks::list)
         .on(get("/v1/audit/sinks/{id}", Action::ShowSink, "Show a sink")
             .returns::<wire::Sink>(), sinks::show)
         .on(patch("/v1/audit/sinks/{id}", Action::UpdateSink, "Change a sink, or its position")
@@ -220,7 +220,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
         .on(delete("/v1/aliases/{alias}", Action::DeleteAlias, "Delete an alias"), aliases::delete)
         // Routes that manage the versions of a key.
         .on(get("/v1/keys/{name}/versions", Action::ListVersions, "List the versions of a key")
-            .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Versions>(), versions::list)
+            .query(pagination::PAGE).returns::<wire::Versions>(), versions::list)
         .on(post("/v1/keys/{name}/versions/{version}/disable", Action::DisableVersion, "Disable a version of a key")
             .returns::<wire::Version>(), lifecycle::disable_version)
         .on(post("/v1/keys/{name}/versions/{version}/enable", Action::EnableVersion, "Enable a version of a key")
@@ -284,7 +284,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
         .on(post("/v1/keys/{name}/certificates", Action::StoreCertificate, "Store certificates with a key, or create a self-signed one")
             .takes::<wire::CertificateRequest>().returns::<wire::Certificate>(), public::certificate)
         .on(get("/v1/keys/{name}/certificates", Action::ListCertificates, "List the certificates that are stored with a key")
-            .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Certificates>(), public::certificates)
+            .query(pagination::PAGE).returns::<wire::Certificates>(), public::certificates)
         // Routes that import and export key material.
         .on(post("/v1/keys/{name}/wrap", Action::Wrap, "Wrap key material, or another key")
             .takes::<wire::Wrap>().returns::<wire::Wrapped>(), transfer::wrap)

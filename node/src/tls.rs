@@ -11,7 +11,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use files::FileReadError;
 use rustls::ServerConfig;
-use rustls::crypto::aws_lc_rs;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -140,9 +140,7 @@ pub(crate) fn mutual_server_config(
 ) -> Result<ServerConfig, CertificateError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let possession = Arc::new(PossessionVerifier::new(&provider, ClientAuth::Required));
-    let builder =
-        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(certificate))
+    config_with_verifier(provider, possession, certificate)
 }
 
 /// Returns the configuration of the AWS listener. Unless a particular client certificate is required,
@@ -156,6 +154,14 @@ pub(crate) fn aws_server_config(
         Some(required) => Arc::new(NamedClientVerifier::load(required, Arc::clone(&provider))?),
         None => Arc::new(PossessionVerifier::new(&provider, ClientAuth::Optional)),
     };
+    config_with_verifier(provider, verifier, certificate)
+}
+
+fn config_with_verifier(
+    provider: Arc<CryptoProvider>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    certificate: Arc<dyn ResolvesServerCert>,
+) -> Result<ServerConfig, CertificateError> {
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     Ok(builder.with_client_cert_verifier(verifier).with_cert_resolver(certificate))

@@ -77,6 +77,6 @@ pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
 pub use request::{
     ChangeResponse, IdempotencyKey, Page, ProtocolHints, ReadResponse, RequestAttributes,
-    RequestContext, RequestOrigin, RequestTarget, id_to_hex,
+    RequestContext, RequestOrigin, RequestTarget, id_to_hex, paginate,
 };
 pub use retry::{ConflictRetry, RulesLease};

@@ -324,6 +324,19 @@ pub struct Page {
     pub after: Option<String>,
 }
 
+/// Truncates the results to one page. Returns a cursor for the next page if there were more
+/// results.
+pub fn paginate<T>(
+    mut items: Vec<T>,
+    page: &Page,
+    cursor: impl Fn(&T) -> String,
+) -> (Vec<T>, Option<String>) {
+    let has_more = items.len() > page.size;
+    items.truncate(page.size);
+    let next = items.last().filter(|_| has_more).map(cursor);
+    (items, next)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,6 +16,8 @@ pub(crate) const TOKEN: Parameter = Parameter {
     values: &[],
     description: "The `next_page_token` of the previous page",
 };
+/// The query parameters of a list that has no filters.
+pub(crate) const PAGE: &[Parameter] = &[SIZE, TOKEN];
 
 pub(crate) fn page(call: &RestRequest) -> Result<Page, ApiError> {
     let size = call.parameter(SIZE.name).map_or(Ok(PAGE_SIZE_DEFAULT as usize), size)?;

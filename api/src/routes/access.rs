@@ -7,11 +7,9 @@ use crate::handlers::access::{
     access_keys, approvals, auth, bindings, client_certificates, grants, issuers, machines,
     namespaces, policies, restored, tokens,
 };
-use crate::parse::pagination;
-use crate::routes::route::{Parameter, delete, get, patch, post, put};
+use crate::parse::pagination::PAGE;
+use crate::routes::route::{delete, get, patch, post, put};
 use crate::routes::table::RouteTable;
-
-const PAGE: &[Parameter] = &[pagination::SIZE, pagination::TOKEN];
 
 #[rustfmt::skip]
 pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services> {

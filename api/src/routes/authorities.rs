@@ -4,11 +4,9 @@ use gateway::Services;
 use model_types::Action;
 
 use crate::handlers::authorities::{self as handlers, CRL, PEM};
-use crate::parse::pagination;
-use crate::routes::route::{Parameter, delete, get, post, put};
+use crate::parse::pagination::PAGE;
+use crate::routes::route::{delete, get, post, put};
 use crate::routes::table::RouteTable;
-
-const PAGE: &[Parameter] = &[pagination::SIZE, pagination::TOKEN];
 
 #[rustfmt::skip]
 pub(super) fn public_authority_routes(table: RouteTable<Services>) -> RouteTable<Services> {
@@ -32,9 +30,9 @@ pub(super) fn authority_routes(table: RouteTable<Services>) -> RouteTable<Servic
             .query(PAGE).returns::<wire::CertificateAuthorities>(), handlers::list)
         .on(get("/v1/cas/{ca}", Action::ShowCertificateAuthority, "Show a CA and its keys")
             .returns::<wire::CertificateAuthority>(), handlers::show)
-        .on(post("/v1/cas/{ca}/csr", Action::ShowCaCsr, "Get the certificate request for an outside CA to sign")
+        .on(post("/v1/cas/{ca}/csr", Action::ShowCaCsr, "Get the certificate request for an external CA to sign")
             .returns::<wire::CaCsr>(), handlers::csr)
-        .on(put("/v1/cas/{ca}/certificate", Action::SetCaCertificate, "Store the certificate that an outside CA has issued")
+        .on(put("/v1/cas/{ca}/certificate", Action::SetCaCertificate, "Store the certificate that an external CA has issued")
             .takes::<wire::SetCaCertificate>().returns::<wire::CertificateAuthority>(), handlers::set_certificate)
         .on(post("/v1/cas/{ca}/rollover", Action::RollOverCa, "Give a CA a new key")
             .may_take::<wire::RollOverCa>().returns::<wire::CertificateAuthority>(), handlers::roll_over)

@@ -9,19 +9,10 @@ use wire::{CertificateUsage, CreateCa, PutProfile, RevokeIssued, SignCsr, Span};
 
 use crate::e2e::operations::restore::side_effects::{new_recipient, restore};
 use crate::e2e::support::audit::run_cli;
-use crate::e2e::support::pytest::pytest_in;
+use crate::e2e::support::pytest::python_tests;
 
-macro_rules! tests {
-    ($($name:ident: $target:literal, $nodes:literal;)+) => {$(
-        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        async fn $name() {
-            let options = ClusterOptions { nodes: $nodes, ..ClusterOptions::default() };
-            pytest_in("STRONGROOM_CERTIFICATES_PYTHON", "certificates", $target, &options).await;
-        }
-    )+};
-}
-
-tests! {
+python_tests! {
+    "STRONGROOM_CERTIFICATES_PYTHON", "certificates";
     python_finds_certificates_and_lists_valid: "test_authority.py", 1;
     python_speaks_acme: "test_acme.py", 3;
     python_runs_real_programs: "test_programs.py", 3;

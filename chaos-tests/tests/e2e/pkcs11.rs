@@ -1,20 +1,9 @@
 //! Runs the tests in `chaos-tests/pkcs11`, which load the PKCS#11 library into real programs.
 
-use chaos_tests::dev_cluster::ClusterOptions;
+use crate::e2e::support::pytest::python_tests;
 
-use crate::e2e::support::pytest::pytest_in;
-
-macro_rules! tests {
-    ($($name:ident: $target:literal, $nodes:literal;)+) => {$(
-        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        async fn $name() {
-            let options = ClusterOptions { nodes: $nodes, ..ClusterOptions::default() };
-            pytest_in("STRONGROOM_PKCS11_PYTHON", "pkcs11", $target, &options).await;
-        }
-    )+};
-}
-
-tests! {
+python_tests! {
+    "STRONGROOM_PKCS11_PYTHON", "pkcs11";
     versions_permissions_and_credentials: "test_cluster.py", 1;
     mechanisms_work_as_in_softhsm: "test_mechanisms.py", 1;
     the_library_is_a_good_guest_in_a_c_program: "test_process.py", 1;

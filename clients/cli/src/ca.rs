@@ -49,7 +49,7 @@ pub enum Command {
         #[arg(id = "ca_name", value_name = "CA")]
         ca: String,
     },
-    /// Print a CA's certificate, or store the one that an outside CA has issued
+    /// Print a CA's certificate, or store the one that an external CA has issued
     Certificate {
         /// The name of the CA
         #[arg(id = "ca_name", value_name = "CA")]
@@ -61,7 +61,7 @@ pub enum Command {
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         store: Option<PathBuf>,
     },
-    /// Print the certificate request that an outside CA must sign
+    /// Print the certificate request that an external CA must sign
     Csr {
         /// The name of the CA
         #[arg(id = "ca_name", value_name = "CA")]
@@ -141,14 +141,14 @@ fn show_changed(ca: &CertificateAuthority, global: &GlobalOptions) -> Result<(),
     if ca.external {
         let name = &ca.name;
         notice(format!(
-            "have the outside CA sign `strongroom ca csr {name}`, then run `strongroom ca certificate {name} --store FILE`"
+            "have the external CA sign `strongroom ca csr {name}`, then run `strongroom ca certificate {name} --store FILE`"
         ));
     }
     global.show(ca, page)
 }
 
 fn issuer(ca: &CertificateAuthority) -> String {
-    let own = if ca.external { "an outside CA" } else { "itself" };
+    let own = if ca.external { "an external CA" } else { "itself" };
     ca.parent.clone().unwrap_or_else(|| own.into())
 }
 

@@ -17,7 +17,7 @@ use crate::error::{Result, ensure, error};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Object {
-    /// An object keeps its handle for as long as this stays the same.
+    /// Identifies the object across searches, so that it keeps the same handle.
     pub(crate) identity: Identity,
     pub(crate) attributes: Attributes,
     /// The key version of a key, or of the first certificate of a chain.
@@ -63,8 +63,9 @@ impl Object {
         self.is(CKA_SENSITIVE)
     }
 
-    /// Returns the key version if its public key must be fetched to read this attribute.
-    pub(crate) fn lacks(&self, kind: CK_ATTRIBUTE_TYPE) -> Option<&KeyVersion> {
+    /// Public keys are fetched from the cluster on first use. If the attribute `kind` is part of a
+    /// public key that has not been fetched yet, returns the key version to fetch.
+    pub(crate) fn key_to_fetch_for(&self, kind: CK_ATTRIBUTE_TYPE) -> Option<&KeyVersion> {
         let is_missing = PUBLIC_KEY_ATTRIBUTES.contains(&kind)
             && self.attributes.get(CKA_PUBLIC_KEY_INFO).is_none();
         self.key.as_ref().filter(|key| is_missing && key.algorithm.has_public_key())

@@ -16,7 +16,7 @@ use crate::table::{columns, table};
 use crate::url::Url;
 
 const DAY: u64 = 86_400_000;
-/// As for the finding of `strongroom doctor`.
+/// How long before a CA expires the page warns about it. `strongroom doctor` uses the same period.
 const CA_NOTICE: u64 = 90 * DAY;
 const CERTIFICATE_NOTICE: u64 = 30 * DAY;
 /// How many pages of the audit log are searched for expiring certificates.
@@ -176,7 +176,7 @@ async fn expiring(context: &Context, ca: &CertificateAuthority) -> Result<Markup
 fn issuer(namespace: &str, ca: &CertificateAuthority) -> Markup {
     html! {
         @if let Some(parent) = &ca.parent { a href=(page_url(namespace, parent)) { (parent) } }
-        @else if ca.external { "an outside CA" } @else { "itself" }
+        @else if ca.external { "an external CA" } @else { "itself" }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Creates CAs, adds their keys, and records revocations and revocation lists.
 
-use model_types::{KeyId, Operation, Serial, Version, ca_key_name};
+use model_types::{CA_KEY_PREFIX, KeyId, Operation, Serial, Version, ca_key_name};
 
 use super::change::{
     CaChain, CaChange, CaCredential, CaName, CreateCa, PublishCrl, RevokeIssued, RollOverCa,
@@ -109,7 +109,8 @@ impl ApplyContext<'_> {
             key.make_primary(version);
             self.save_key(key)?;
         }
-        // The list names its issuer as the certificate does, so it is signed again.
+        // A CRL copies its issuer's name from the CA's certificate, so a new certificate needs a new
+        // CRL.
         let revocations = issuing.revocations + u64::from(issuing.list.is_some());
         self.save_issuing_key(&IssuingKey {
             not_after: Some(chain.not_after),
@@ -120,7 +121,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Fails unless a key version may still issue. The leader signed with it before this command.
+    /// Fails unless a key version may still issue. The leader signed with it before it proposed this
+    /// command, and the key's state may have changed since then.
     pub(super) fn check_signer(&self, (id, version): (KeyId, Version)) -> Result<(), ApplyError> {
         let key = self.load_key(id)?.as_of(self.now);
         if !key.state.kind().allows(Operation::Protect) {
@@ -203,7 +205,7 @@ impl ApplyContext<'_> {
         let is_allowed = match change {
             KeyChange::UpdateKey(update) => keeps_versions(&update.patch),
             KeyChange::AmendKey(update) => keeps_versions(&update.patch),
-            // These two fail by themselves, because the name is taken.
+            // Creating a key needs no check here. It fails anyway, because the name is taken.
             KeyChange::CreateKey(_)
             | KeyChange::CreateKeyWith(_)
             | KeyChange::TakeStep(_)
@@ -220,7 +222,7 @@ impl ApplyContext<'_> {
             _ => false,
         };
         let (namespace, name, _) = change.affected_key();
-        if let Some(ca) = name.strip_prefix("ca-").filter(|_| !is_allowed)
+        if let Some(ca) = name.strip_prefix(CA_KEY_PREFIX).filter(|_| !is_allowed)
             && view::ca(&self.draft, namespace, ca)?.is_some()
         {
             let message = format!(

@@ -1,6 +1,6 @@
 //! Read-only queries for CAs.
 
-use model_types::{KeyId, MachineId, Name, Namespace, Serial, TokenId, Version};
+use model_types::{CA_KEY_PREFIX, KeyId, MachineId, Name, Namespace, Serial, TokenId, Version};
 
 use super::record_keys as at;
 use super::state::{
@@ -30,7 +30,7 @@ pub fn cas(
 
 /// Returns the CA that `key` belongs to.
 pub fn ca_of(records: &dyn Records, key: &crate::Key) -> Found<CertificateAuthority> {
-    let Some(name) = key.name.strip_prefix("ca-") else { return Ok(None) };
+    let Some(name) = key.name.strip_prefix(CA_KEY_PREFIX) else { return Ok(None) };
     Ok(ca(records, &key.namespace, name)?.filter(|ca| ca.key == key.id))
 }
 

@@ -11,11 +11,12 @@ pub use self::names::{CertificateNameError, SubjectName};
 pub use self::pattern::NameRules;
 use crate::{KeyId, KeyName, Name, Time, Version, words};
 
-/// The most names in one certificate.
+/// The maximum number of names in one certificate.
 pub const CERTIFICATE_NAMES_MAX: usize = 100;
-/// The most bytes of all names in one certificate, which its audit record repeats.
+/// The maximum total length of the names in one certificate. It limits the size of the certificate's
+/// audit record, which contains every name.
 pub const CERTIFICATE_NAMES_BYTES_MAX: usize = 8 << 10;
-/// The most entries in each list of a profile or an ACME binding.
+/// The maximum number of entries in each list of a profile or an ACME binding.
 pub const PROFILE_ENTRIES_MAX: usize = 256;
 
 words! {
@@ -56,12 +57,17 @@ impl RevocationReason {
     }
 }
 
+/// The name of a CA's key is this prefix followed by the name of the CA.
+pub const CA_KEY_PREFIX: &str = "ca-";
+
 /// The name of the key that belongs to the CA with this name.
 pub fn ca_key_name(ca: &Name) -> KeyName {
-    KeyName::new(format!("ca-{ca}")).expect("a name is shorter than a key name, and as strict")
+    KeyName::new(format!("{CA_KEY_PREFIX}{ca}"))
+        .expect("a name is shorter than a key name, and as strict")
 }
 
-/// A certificate's serial number. It says all that a revocation needs, so no certificate is stored.
+/// A certificate's serial number. It identifies the issuing key and the expiry, so a certificate can
+/// be revoked although it is not stored.
 ///
 /// | bytes | content |
 /// |---|---|

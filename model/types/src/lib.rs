@@ -44,8 +44,9 @@ pub use action::{Action, RequestKind, action_label, outcome_label};
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use attributes::{LinkKind, UsageMask};
 pub use certificate::{
-    CERTIFICATE_NAMES_BYTES_MAX, CERTIFICATE_NAMES_MAX, CertificateNameError, CertificateUsage,
-    NameRules, PROFILE_ENTRIES_MAX, RevocationReason, Serial, SubjectName, ca_key_name,
+    CA_KEY_PREFIX, CERTIFICATE_NAMES_BYTES_MAX, CERTIFICATE_NAMES_MAX, CertificateNameError,
+    CertificateUsage, NameRules, PROFILE_ENTRIES_MAX, RevocationReason, Serial, SubjectName,
+    ca_key_name,
 };
 pub use ids::{
     ApprovalId, BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId,

@@ -2,12 +2,14 @@
 
 use model::{Binding, CreateBinding, DeleteBinding, Principal, RoleHolder, view};
 use model_types::{BindingId, Right, Scope, TokenRole};
-use pipeline::{AuthorizationContext, Caller, ChangeResponse, Error, Page, RequestContext};
+use pipeline::{
+    AuthorizationContext, Caller, ChangeResponse, Error, Page, RequestContext, paginate,
+};
 
 use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate::{self, invalid};
 
 /// The maximum number of bindings to scan for one page when filtering by role.

@@ -11,14 +11,14 @@ use model_types::text::is_plain_line;
 use model_types::{GrantId, GrantOperation, KeyName, Revision, Right, Scope, Time};
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, Context, EntityKind, Error, Page, ReadKeys,
-    ReadResponse, RequestContext,
+    ReadResponse, RequestContext, paginate,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::policies::check_key_exists;
 use crate::render;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate;
 
 /// Selects the grants that name a principal.

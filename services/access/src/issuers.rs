@@ -14,12 +14,12 @@ use model_types::issuer::IssuerKind;
 use model_types::{Name, Revision};
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page, ReadResponse,
-    RequestContext,
+    RequestContext, paginate,
 };
 
 use self::show::show;
 use crate::messages;
-use crate::service::{AccessService, ListPage, paginate, require_access_control};
+use crate::service::{AccessService, ListPage, require_access_control};
 
 impl AccessService {
     /// Creates or replaces an issuer, and returns whether it is new. If fetching its keys fails,

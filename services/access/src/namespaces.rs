@@ -9,11 +9,12 @@ use model::{
 use model_types::{Namespace, Revision, Right, Scope};
 use pipeline::{
     AuthorizationContext, ChangeResponse, EntityKind, Error, Page, ReadResponse, RequestContext,
+    paginate,
 };
 use values::Patch;
 
 use crate::messages;
-use crate::service::{AccessService, ListPage, paginate, require_access_control};
+use crate::service::{AccessService, ListPage, require_access_control};
 use crate::validate;
 use crate::{bindings, render};
 

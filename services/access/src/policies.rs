@@ -9,14 +9,14 @@ use model_types::text::is_plain;
 use model_types::{Name, Scope};
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page, ReadResponse,
-    RequestContext,
+    RequestContext, paginate,
 };
 use policy::{Effect, LintReport, Policy, PolicyDiagnostic, Reference};
 
 use self::references::ReferenceChecker;
 use crate::escalation::EscalationCheck;
 use crate::messages;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate::invalid;
 
 const WARNINGS_MAX: usize = 32;

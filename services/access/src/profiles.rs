@@ -12,12 +12,13 @@ use model_types::{
 };
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
+    paginate,
 };
 use values::certificates as messages;
 
 use crate::credentials::sessions::SESSION_TTL_MAX;
 use crate::escalation::EscalationCheck;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::{render, validate};
 
 const TTL_MAX: Span = Span::from_hours(24 * 3_660);
@@ -48,7 +49,8 @@ impl AccessService {
                 let message = "`usages` must have `server`, `client` or both";
                 return Err(Error::invalid_field("usages", message));
             }
-            // The caller may control an ACME account, which gains what the profile gains.
+            // Widening a profile also widens its ACME accounts, and the caller may control one of
+            // them.
             for binding in view::acme_bindings(authz, key, name, None, usize::MAX)? {
                 let holder = model::RoleHolder::Principal(Principal::Machine(binding.id));
                 escalation.check_binding(&holder, TokenRole::User, &key_scope(authz, ca))?;

@@ -9,8 +9,8 @@ use model::{Change, ReceiptOf, Reject, TypedChange, view};
 use model_types::Name;
 use outbound::{AllowedHosts, Proxy};
 use pipeline::{
-    AuthorizationContext, CallerRequests, ChangeAccess, ChangeResponse, Error, LocalState, Page,
-    Permits, ReadAccess, ReadResponse, RequestContext, SystemChanges,
+    AuthorizationContext, CallerRequests, ChangeAccess, ChangeResponse, Error, LocalState, Permits,
+    ReadAccess, ReadResponse, RequestContext, SystemChanges,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -150,17 +150,4 @@ impl AccessService {
 
 pub(crate) fn require_access_control(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
     Ok(view::access(authz)?.map(drop).ok_or_else(Reject::access_control_unavailable)?)
-}
-
-/// Truncates the results to one page. Returns a cursor for the next page if there were more
-/// results.
-pub(crate) fn paginate<T>(
-    mut items: Vec<T>,
-    page: &Page,
-    cursor: impl Fn(&T) -> String,
-) -> (Vec<T>, Option<String>) {
-    let has_more = items.len() > page.size;
-    items.truncate(page.size);
-    let next = items.last().filter(|_| has_more).map(cursor);
-    (items, next)
 }

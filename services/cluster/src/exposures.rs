@@ -2,7 +2,7 @@
 
 use model::{Exposure, Key, KeyState, view};
 use model_types::{KeyId, NodeId, Version};
-use pipeline::{Error, Page, ReadCluster, ReadResponse, RequestContext};
+use pipeline::{Error, Page, ReadCluster, ReadResponse, RequestContext, paginate};
 use serde::{Deserialize, Serialize};
 
 use crate::handles::Handles;
@@ -52,10 +52,8 @@ impl ExposureService {
                     let node = view::node_label(view, node);
                     Error::NotFound(format!("the exposure of {node}").into())
                 })?;
-                let mut cursors = view::exposed(view, exposure, after, page.size + 1)?;
-                let has_more = cursors.len() > page.size;
-                cursors.truncate(page.size);
-                let next = cursors.last().filter(|_| has_more).map(encode_page_token);
+                let cursors = view::exposed(view, exposure, after, page.size + 1)?;
+                let (cursors, next) = paginate(cursors, &page, encode_page_token);
                 let mut versions = Vec::with_capacity(cursors.len());
                 for view::ExposureCursor { key, version, .. } in cursors {
                     let known = view::key_by_id(view, key)?.zip(view::version(view, key, version)?);

@@ -7,6 +7,20 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary, reserve_addre
 use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
 
+/// Defines one test for each Python file in `chaos-tests/DIRECTORY`, with a cluster of that many nodes.
+macro_rules! python_tests {
+    ($interpreter:literal, $directory:literal; $($name:ident: $file:literal, $nodes:literal;)+) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() {
+            use chaos_tests::dev_cluster::ClusterOptions;
+
+            let options = ClusterOptions { nodes: $nodes, ..ClusterOptions::default() };
+            $crate::e2e::support::pytest::pytest_in($interpreter, $directory, $file, &options).await;
+        }
+    )+};
+}
+pub(crate) use python_tests;
+
 /// Runs one file in `chaos-tests/PROTOCOL`, or one `FILE::TEST`, against a new cluster.
 pub(crate) async fn pytest(protocol: &str, file: &str, nodes: usize) {
     pytest_with(protocol, file, &ClusterOptions { nodes, ..ClusterOptions::default() }).await;

@@ -108,7 +108,7 @@ impl Expiring {
             }
         }
         progress.finish_and_clear();
-        let now = values::ahead("0s").map_err(CliError::local)?;
+        let now = Time::now();
         let row = |found: &LoggedCertificate| {
             [
                 found.serial.clone(),

@@ -30,7 +30,7 @@ impl SessionAccess {
         };
         let object = get()?;
         ensure!(self.may_see(&object), CKR_USER_NOT_LOGGED_IN, "the object is private");
-        let Some(key) = wanted.iter().find_map(|kind| object.lacks(*kind)) else {
+        let Some(key) = wanted.iter().find_map(|kind| object.key_to_fetch_for(*kind)) else {
             return Ok(object);
         };
         let public_key = key.fetch_public_key(&self.cluster)?;

@@ -13,7 +13,7 @@ use model_types::{
 };
 use pipeline::{
     AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page,
-    RequestContext, active_epoch,
+    RequestContext, active_epoch, paginate,
 };
 use zeroize::Zeroizing;
 
@@ -21,7 +21,7 @@ use super::certificates::{TTL_MAX, check_holder, roles_in};
 use crate::bindings::manageable_bindings;
 use crate::escalation::EscalationCheck;
 use crate::render;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate;
 
 const DEFAULT_REGION: &str = "strongroom-1";

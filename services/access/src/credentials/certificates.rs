@@ -10,13 +10,13 @@ use model::{
 use model_types::{MachineId, Name, Right, Scope, Span, Time, TokenId, TokenRole};
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page, RequestContext,
-    key_fingerprint,
+    key_fingerprint, paginate,
 };
 
 use crate::bindings::manageable_bindings;
 use crate::credentials::sessions::SESSION_TTL_MAX;
 use crate::escalation::EscalationCheck;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate::{self, invalid};
 use crate::{messages, render};
 

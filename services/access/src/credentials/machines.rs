@@ -8,7 +8,7 @@ use model::{
 use model_types::{MachineId, Name, Right, Span, TokenId};
 use pipeline::{
     AuthorizationContext, ChangeResponse, EntityKind, Error, MintedToken, Page, ReadResponse,
-    RequestContext, mint,
+    RequestContext, mint, paginate,
 };
 use zeroize::Zeroizing;
 
@@ -17,7 +17,7 @@ use crate::credentials::sessions::SESSION_TTL_MAX;
 use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::validate;
 
 const SECRET_TTL_DEFAULT: Span = Span::from_hours(24);

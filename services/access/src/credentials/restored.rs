@@ -6,11 +6,12 @@ use model_types::Namespace;
 use model_types::limits::RESUMED_IDS_MAX;
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadCluster, ReadResponse, RequestContext,
+    paginate,
 };
 use values::certificates::RevokedCertificate;
 
 use crate::escalation::EscalationCheck;
-use crate::service::{AccessService, ListPage, paginate};
+use crate::service::{AccessService, ListPage};
 use crate::{messages, render, validate};
 
 impl AccessService {

@@ -9,7 +9,7 @@ use model::{
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
     AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error,
-    MintedToken, Page, ReadAccess, ReadResponse, RequestContext, mint,
+    MintedToken, Page, ReadAccess, ReadResponse, RequestContext, mint, paginate,
 };
 use values::TokenKind;
 use zeroize::Zeroizing;
@@ -18,7 +18,7 @@ use crate::credentials::derived_sessions::LINK_NAME;
 use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
-use crate::service::{AccessService, ListPage, paginate, require_access_control};
+use crate::service::{AccessService, ListPage, require_access_control};
 use crate::validate::{self, invalid};
 
 /// The maximum length of a token's chain of parent tokens. It is small because every request made

@@ -286,7 +286,7 @@ fn expiring_ca(ca: Option<&ExpiringCa>, now: Time) -> Finding {
         return warning("expiring_ca", message, "strongroom ca list");
     };
     let fix = format!("strongroom ca rollover {name} --namespace {namespace}");
-    let advice = if *is_external { " Then have the outside CA sign its new request." } else { "" };
+    let advice = if *is_external { " Then have the external CA sign its new request." } else { "" };
     let start = format!("The CA {name} in {namespace}");
     if *not_after <= now {
         serious("expiring_ca", &format!("{start} has expired. Give it a new key.{advice}"), &fix)

@@ -13,7 +13,7 @@ use model_types::{
 };
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, Page, ReadKeys, ReadResponse,
-    RequestContext, active_epoch,
+    RequestContext, active_epoch, paginate,
 };
 use values::certificates as messages;
 use wrapping::KeyBinding;
@@ -25,7 +25,8 @@ use crate::keys::management::change::handle_rejection;
 use crate::keys::operations::certificates::certified_version;
 use crate::keys::{KeyService, NewKey, check, load_key};
 
-/// These are paths of Vault's API, in which a CA's name is a path too.
+/// Names that a CA must not have. The Vault API serves a CA at `/v1/<name>/`, and already uses these
+/// paths.
 const RESERVED_NAMES: [&str; 4] = ["sys", "auth", "transit", "secret"];
 const ROOT_TTL: Span = Span::from_hours(24 * 3_650);
 const INTERMEDIATE_TTL: Span = Span::from_hours(24 * 1_825);
@@ -100,7 +101,7 @@ impl KeyService {
         self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
     }
 
-    /// Stores the certificate that an outside CA has issued for one of the CA's keys.
+    /// Stores the certificate that an external CA has issued for one of the CA's keys.
     pub async fn set_ca_certificate(
         &self,
         request: &mut RequestContext,
@@ -127,7 +128,7 @@ impl KeyService {
         };
         let (permit, (version, chain)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
-        let not_after = check_outside_chain(&chain.der, self.local.now())?;
+        let not_after = check_external_chain(&chain.der, self.local.now())?;
         let ca = CaName { namespace: request.namespace.clone(), name: name.clone() };
         request.progress.audit_details =
             vec![("not_after".into(), values::Time(not_after.0).to_string())];
@@ -160,10 +161,8 @@ impl KeyService {
     ) -> Result<ReadResponse<(Vec<messages::CertificateAuthority>, Option<String>)>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let namespace = &authz.request().namespace;
-            let mut cas = view::cas(authz, namespace, page.after.as_deref(), page.size + 1)?;
-            let has_more = cas.len() > page.size;
-            cas.truncate(page.size);
-            let next = cas.last().filter(|_| has_more).map(|ca| ca.name.to_string());
+            let cas = view::cas(authz, namespace, page.after.as_deref(), page.size + 1)?;
+            let (cas, next) = paginate(cas, page, |ca| ca.name.to_string());
             Ok((cas.into_iter().map(|ca| describe(authz, ca)).collect::<Result<_, _>>()?, next))
         };
         self.requests.read::<ReadKeys, _>(request, read).await
@@ -303,9 +302,10 @@ fn find_certifier(
     }
     match issuer {
         CaIssuer::SelfSigned => Ok(Certifier::Root(authz.now(), ttl.unwrap_or(ROOT_TTL))),
-        CaIssuer::External if ttl.is_some() => {
-            Err(Error::invalid_field("ttl", "leave out `ttl`: the outside CA decides the lifetime"))
-        }
+        CaIssuer::External if ttl.is_some() => Err(Error::invalid_field(
+            "ttl",
+            "leave out `ttl`: the external CA decides the lifetime",
+        )),
         CaIssuer::External => Ok(Certifier::External),
         CaIssuer::Parent(parent) => {
             let namespace = &authz.request().namespace;
@@ -325,7 +325,7 @@ fn find_certifier(
 
 /// Checks that each certificate is a CA's, is valid now and was issued by the next one. Returns the
 /// earliest expiry.
-fn check_outside_chain(chain: &[u8], now: Time) -> Result<Time, Error> {
+fn check_external_chain(chain: &[u8], now: Time) -> Result<Time, Error> {
     let (mut rest, mut issued, mut not_after) = (chain, None, u64::MAX);
     for position in 1.. {
         let invalid =
@@ -334,7 +334,7 @@ fn check_outside_chain(chain: &[u8], now: Time) -> Result<Time, Error> {
         if !facts.is_ca && issued.is_none() {
             return Err(invalid("must be a CA's, with the usages keyCertSign and cRLSign"));
         }
-        // The outside CA's clock may be a little ahead.
+        // The external CA's clock may be a little ahead.
         if facts.validity.start > now.0 / 1_000 + 300 || facts.validity.end <= now.0 / 1_000 {
             return Err(invalid("has expired or is not valid yet"));
         }

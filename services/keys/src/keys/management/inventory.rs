@@ -3,7 +3,7 @@
 use model::{KeyPosture, Records, view};
 use model_types::{KeyFinding, Namespace, Right, Time, Version};
 use pipeline::{
-    AuthenticatedOnly, AuthorizationContext, Error, Page, ReadResponse, RequestContext,
+    AuthenticatedOnly, AuthorizationContext, Error, Page, ReadResponse, RequestContext, paginate,
 };
 use serde::{Deserialize, Serialize};
 
@@ -69,13 +69,11 @@ impl KeyService {
         let ReadResponse { value: query, index } =
             self.requests.read::<AuthenticatedOnly, _>(request, read).await?;
         let now = query.now;
-        let (mut positions, counts) = self.query_index(query).await?;
-        let has_more = positions.len() > page.size;
-        positions.truncate(page.size);
+        let (positions, counts) = self.query_index(query).await?;
         let token = |(rank, name, namespace): &ListPosition| {
             format!("{} {rank} {name} {namespace}", filter.keys.order)
         };
-        let next = positions.last().filter(|_| has_more).map(token);
+        let (positions, next) = paginate(positions, page, token);
         let mut entries = Vec::new();
         for position in &positions {
             entries.extend(self.local.read(|view| load_entry(view, position, filter, now))?);

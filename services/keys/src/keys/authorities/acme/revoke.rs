@@ -38,7 +38,10 @@ impl KeyService {
         jws: &Jws,
     ) -> Result<AcmeObject, Error> {
         let revocation: Revocation = parse_payload(jws)?;
-        let is_own = |name: &RequestedName| matches!(name, RequestedName::Dns(name) if binding_allows(binding, &SubjectName::Dns(name.clone())));
+        let is_own = |name: &RequestedName| {
+            let RequestedName::Dns(name) = name else { return false };
+            binding_allows(binding, &SubjectName::Dns(name.clone()))
+        };
         let read = |authz: &AuthorizationContext<'_>| {
             let issued = revocation.find(authz)?.filter(|Issued { ca, facts, .. }| {
                 (&ca.namespace, &ca.name) == (&binding.namespace, &binding.ca)
