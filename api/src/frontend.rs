@@ -322,8 +322,8 @@ where
         Ok(call)
     }
 
-    /// Resolves `id:` in a path. An unknown id gives a name of its own, so that the leader checks the
-    /// caller's permission before it reports that the key does not exist.
+    /// Resolves `id:` in a path. An unknown id resolves to a placeholder name, so that the leader
+    /// checks the caller's permission before it reports that the key does not exist.
     async fn name_of_key(
         &self,
         route: &Route,

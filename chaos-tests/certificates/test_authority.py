@@ -54,7 +54,7 @@ def lint(folder, pem, *command):
 
 
 def test_the_manuals_commands(tmp_path):
-    printed = shell(recipe("Try it") + recipe("Revocation") + recipe("Under an outside root"), tmp_path)
+    printed = shell(recipe("Try it") + recipe("Revocation") + recipe("Under an external root"), tmp_path)
     assert "www.pem: OK" in printed
     assert "certificate revoked" in printed
     serial = f"{load((tmp_path / 'www.pem').read_text()).serial_number:x}"

@@ -48,7 +48,8 @@ impl Credentials {
         })
     }
 
-    /// Creates an access key for XKS that acts as `principal`, or else has the role `user`.
+    /// Creates an access key for the XKS API. It authenticates as `principal` if one is given, and
+    /// otherwise as a new principal with the role `user`.
     pub async fn create_for_xks(
         client: &Client,
         principal: Option<String>,

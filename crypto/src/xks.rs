@@ -80,7 +80,8 @@ fn metadata(version: Version) -> Vec<u8> {
     [&[FORMAT][..], &version.0.to_be_bytes()].concat()
 }
 
-/// The lengths keep a caller from moving bytes between the AAD and the metadata.
+/// Authenticates the AAD and the metadata, each with its length, so that a caller cannot move bytes
+/// from one to the other.
 fn cipher(iv: &[u8], aad: &[u8], metadata: &[u8]) -> Result<Cipher, CryptographicFailure> {
     let aad_length = u16::try_from(aad.len()).map_err(|_| CryptographicFailure)?;
     let metadata_length = u8::try_from(metadata.len()).map_err(|_| CryptographicFailure)?;

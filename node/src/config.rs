@@ -268,7 +268,7 @@ impl Config {
         let vault = root.has("vault").then(|| protocols::vault(&mut reader, &mut root)).flatten();
         let console = console::read(&mut reader, &mut root);
         let crl = crl::read(&mut reader, &mut root);
-        // Every listener presents the API's certificate.
+        // A listener without its own certificate presents the API's, which must then have its name.
         for listener in aws
             .iter()
             .map(|it| &it.listener)

@@ -141,7 +141,8 @@ pub(crate) async fn create_binding(
         let SecretOutput::Plain(secret) = secret else {
             return Err(ApiError::internal("the response has no secret"));
         };
-        // The caller's own name for the cluster is usually that of a load balancer.
+        // Prefer the host that the caller used, which is usually a load balancer, to this node's own
+        // address.
         let host = call.host.clone().or_else(|| dispatcher.api_address(dispatcher.node_id()));
         let created = wire::CreatedAcmeBinding {
             directory: format!("https://{}/acme/{id}/directory", host.unwrap_or_default()),

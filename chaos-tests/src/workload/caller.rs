@@ -46,8 +46,9 @@ pub struct Caller {
     nodes: Vec<Client>,
     /// If not empty, retried encryptions and decryptions use Vault's API.
     vault_nodes: Vec<Client>,
-    /// If not empty, those on external keys use the XKS API. For every third caller, the others use the
-    /// AWS KMS API if they have the initial credential.
+    /// The nodes' AWS listeners, if any. Commands on external keys go through their XKS API. Every
+    /// third caller also sends its other commands through the AWS KMS API, if they use the initial
+    /// credential.
     aws_nodes: Vec<AwsCaller>,
     recorder: Arc<Recorder>,
     /// Whether reads are recorded with [`Operation::final_read`].

@@ -34,7 +34,8 @@ pub(super) struct Principal {
     pub name: String,
     pub token: String,
     pub grant: Grant,
-    /// An access key that acts as the token, and ends with it.
+    /// An XKS access key that authenticates as the token's principal. Revoking the token revokes it
+    /// too.
     pub xks: Option<XksKey>,
 }
 

@@ -65,8 +65,8 @@ impl Credentials {
         key.map_or(Credential::Initial, Credential::Xks)
     }
 
-    /// Creates an XKS access key, unless there is one that works. Returns whether there is one now,
-    /// which is not so before state format 6.
+    /// Creates an XKS access key, unless there is one that works. Returns false if there is still
+    /// none, as in a cluster whose state format is older than 6.
     pub(super) async fn ensure_xks_key(&self) -> bool {
         if lock(&self.xks_key).as_ref().is_some_and(|key| !key.was_rejected.load(Ordering::Relaxed))
         {

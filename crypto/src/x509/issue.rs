@@ -34,11 +34,11 @@ pub struct NewCertificate<'a> {
     pub holder: Holder<'a>,
     /// `notBefore` and `notAfter` in Unix seconds.
     pub validity: Range<u64>,
-    /// Where the issuer's revocation list is. A root has none.
+    /// The URL of the issuer's CRL. A root certificate has none.
     pub list_url: Option<&'a str>,
 }
 
-/// Whom a certificate is for.
+/// The subject of a certificate: a CA, or a server or client.
 #[derive(Clone, Copy, Debug)]
 pub enum Holder<'a> {
     Authority(&'a Subject),
@@ -88,7 +88,7 @@ pub fn issue(
     ]))
 }
 
-/// Creates the request, in PEM, with which an outside CA certifies `key` as an intermediate.
+/// Creates the request, in PEM, with which an external CA certifies `key` as an intermediate.
 pub fn authority_csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {
     sign_request(key, subject, &authority_extensions())
 }
@@ -150,7 +150,7 @@ pub struct RevocationList<'a> {
 }
 
 impl RevocationList<'_> {
-    /// Encodes the part that is signed.
+    /// Encodes the `TBSCertList`, which is the part of the CRL that is signed.
     pub fn encode(&self) -> Result<Vec<u8>, CryptoError> {
         let mut entries = Vec::new();
         for &(serial, revoked_at, reason) in self.entries {
@@ -202,7 +202,7 @@ fn key_identifier(key: &PublicKey) -> Vec<u8> {
     crate::sha256(key.raw())[..20].to_vec()
 }
 
-/// An outside CA may have chosen another identifier for our key than we would.
+/// An external CA may have chosen another identifier for our key than we would.
 fn issuer_identifier(issuer: &CertificateFacts) -> Vec<u8> {
     issuer.key_identifier.clone().unwrap_or_else(|| crate::sha256(&issuer.key)[..20].to_vec())
 }

@@ -13,7 +13,8 @@ use x509_parser::signature_algorithm::SignatureAlgorithm;
 use crate::encoding::pem;
 use crate::key::{DigestInput, PublicKey, SigningInput};
 
-/// Several times the size of a request with the most names that a certificate may have.
+/// The maximum size of a certificate request. It is several times what the largest allowed set of
+/// names needs.
 const REQUEST_BYTES_MAX: usize = 48 << 10;
 
 /// Why a certificate request cannot be used.
@@ -29,7 +30,7 @@ pub enum RequestError {
     Signature,
 }
 
-/// A name as its sender wrote it.
+/// A name from a certificate request, before it is validated and normalized.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum RequestedName {
     /// A common name of the subject.

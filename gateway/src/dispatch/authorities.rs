@@ -1,4 +1,4 @@
-//! What every node serves for CAs without authentication.
+//! Serves CA certificates, CRLs and ACME nonces. Every node does so, without authentication.
 
 use std::sync::Arc;
 

@@ -31,7 +31,7 @@ requests! {
     ShowCaCsr { ca: Name } -> ReadResponse<messages::CaCsr>,
         on &ca_key_name(&request.ca), services.keys.ca_csr(context, &request.ca);
 
-    /// Stores the certificate that an outside CA has issued.
+    /// Stores the certificate that an external CA has issued.
     SetCaCertificate { ca: Name, new: messages::SetCaCertificate }
         -> ChangeResponse<messages::CertificateAuthority>,
         on &ca_key_name(&request.ca),
@@ -124,7 +124,8 @@ async fn create_acme_binding(
     context: &mut RequestContext,
 ) -> Result<ChangeResponse<(MachineId, SecretOutput)>, Error> {
     let created = services.access.create_acme_binding(context, (ca, profile), new).await?;
-    // The binding exists now, and the caller must not conclude otherwise.
+    // The binding is already committed, so an error here must not tell the caller that nothing has
+    // changed.
     let secret = services.keys.acme_binding_secret(created.value, context.deadline).await;
     let secret = secret.map_err(|_| Error::AlreadyDone { id: created.value.to_string() })?;
     Ok(created.map(|id| (id, SecretOutput::Plain(secret))))

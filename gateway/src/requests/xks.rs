@@ -12,7 +12,7 @@ use crate::services::Services;
 requests! {
     |request, services, context|
 
-    /// Reads what AWS needs to know of a key.
+    /// Reads a key's state and allowed uses, for the XKS operation `GetKeyMetadata`.
     XksMetadata { name: KeyName, caller: AwsCaller } -> ReadResponse<XksKeyMetadata>,
         on attributes(&request.name, &request.caller),
         services.keys.xks_metadata(context, &request.name);

@@ -66,8 +66,8 @@ pub struct CreateAccessKey {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateSessionAccessKey(pub CreateAccessKey);
 
-/// What an access key for the External Key Store API may use. It never changes, and exists exactly as
-/// long as its access key.
+/// The keys that an access key for the External Key Store API may use. It never changes, and exists
+/// exactly as long as its access key.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct XksScope {
     /// `None` allows every key of the namespace.

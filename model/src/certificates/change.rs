@@ -49,12 +49,13 @@ pub struct CaName {
     pub name: Name,
 }
 
-/// What a new key of a CA starts with.
+/// The certificate of a CA's new key, or the request for one.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum CaCredential {
-    /// A request for an outside CA, in PEM.
+    /// A request for an external CA, in PEM.
     Request(String),
-    /// `signer` is the parent's key version, which must still be able to issue.
+    /// A signed certificate. If a parent CA has signed it, `signer` is the key version that the
+    /// parent used, and the change is rejected if that version can no longer issue.
     Certified { chain: CaChain, signer: Option<(KeyId, Version)> },
 }
 
@@ -80,7 +81,7 @@ pub struct CreateCa {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RollOverCa {
     pub ca: CaName,
-    /// The newest version so far.
+    /// The key's latest version before the rollover.
     pub from: Version,
     pub wrapped: WrappedMaterial,
     pub credential: CaCredential,
@@ -102,7 +103,7 @@ pub struct RevokeIssued {
     pub reason: RevocationReason,
 }
 
-/// Replaces a key version's revocation list, unless it is no longer the one numbered `previous`.
+/// Replaces a key version's CRL. It is rejected unless the current CRL has the number `previous`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PublishCrl {
     pub ca: CaName,

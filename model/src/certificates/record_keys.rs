@@ -1,4 +1,5 @@
-//! Storage keys of the records of CAs. An empty last name gives the prefix of all such records.
+//! Builds the storage keys of CA records. Pass an empty name as the last argument to get the prefix
+//! for a range scan.
 
 use model_types::{KeyId, MachineId, Namespace, Serial, Version};
 

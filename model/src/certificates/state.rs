@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::RoleHolder;
 
-/// The most orders that an ACME account may have before some have expired.
+/// The maximum number of unexpired orders of one ACME account.
 pub const ACME_ORDERS_MAX: usize = 1_000;
 /// How long an ACME order, and its certificate, can be fetched.
 pub const ACME_ORDER_LIFETIME: Span = Span::from_hours(1);
@@ -39,7 +39,7 @@ pub enum CaIssuer {
 pub struct IssuingKey {
     pub key: KeyId,
     pub version: Version,
-    /// The request for an outside CA, in PEM.
+    /// The request for an external CA, in PEM.
     pub csr: String,
     /// When the certificate expires. `None` until there is one.
     pub not_after: Option<Time>,
@@ -48,14 +48,16 @@ pub struct IssuingKey {
     pub list: Option<SignedList>,
 }
 
-/// A revocation list without its entries, which are the stored revocations up to `through`.
+/// The stored part of a CRL. Its entries are stored separately: they are the revocations whose
+/// sequence number is at most `through`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SignedList {
     pub number: u64,
     pub this_update: Time,
     pub next_update: Time,
     pub through: u64,
-    /// The SHA-256 of the signed bytes, with which a node checks that it has encoded the same.
+    /// The SHA-256 of the signed bytes, which lets a node check that it has encoded exactly what the
+    /// leader signed.
     pub digest: [u8; 32],
     pub signature: Vec<u8>,
 }
@@ -66,7 +68,7 @@ pub struct Revocation {
     pub serial: Serial,
     pub at: Time,
     pub reason: RevocationReason,
-    /// Counts the revocations of one key version, from 1.
+    /// The position of this revocation among those of its key version, starting at 1.
     pub sequence: u64,
 }
 
@@ -87,7 +89,7 @@ pub struct CertificateProfile {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AcmeBinding {
     pub revision: Revision,
-    /// Also the id of the machine as which the account acts.
+    /// The binding's id. It is also the id of the machine principal that represents the account.
     pub id: MachineId,
     pub namespace: Namespace,
     pub ca: Name,
@@ -120,8 +122,8 @@ pub struct AcmeOrder {
 }
 
 impl IssuingKey {
-    /// Whether a verifier may still need a new list. The last one is issued after the key's
-    /// certificate has expired, and with it all certificates that the key has issued.
+    /// Whether this key version must still publish CRLs. It stops after the first CRL that follows
+    /// the expiry of its own certificate, because everything that it issued has expired by then.
     pub fn needs_lists(&self) -> bool {
         let last = self.list.as_ref().map(|list| list.this_update);
         self.not_after.is_some_and(|not_after| last.is_none_or(|last| last <= not_after))

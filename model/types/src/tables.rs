@@ -72,7 +72,8 @@ fn documented_tables_match_the_code() {
     let row = |key_use: &KeyUse| {
         let is_valid = |purpose: &&Purpose| {
             Algorithm::ALL.iter().any(|it| {
-                // A CA's key is created with its CA, so no algorithm lists that purpose.
+                // `purposes` lists only what a caller may choose for a new key. It omits the purpose
+                // of a CA's key, which only creating a CA can set.
                 let exists =
                     it.purposes().contains(purpose) || **purpose == Purpose::CertificateAuthority;
                 exists && key_use.is_supported_by(*it, **purpose)

@@ -6,7 +6,7 @@ use crate::words;
 
 /// The service name in the signature of an XKS request.
 pub const XKS_SERVICE: &str = "kms-xks-proxy";
-/// The most keys to which an XKS access key can be limited.
+/// The maximum number of keys to which an XKS access key can be limited.
 pub const XKS_KEYS_MAX: usize = 1_000;
 
 words! {

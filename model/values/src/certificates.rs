@@ -41,7 +41,7 @@ pub struct RollOverCa {
     pub ttl: Option<Span>,
 }
 
-/// The certificate that an outside CA has issued for one of a CA's keys.
+/// The certificate that an external CA has issued for one of a CA's keys.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -70,7 +70,7 @@ pub struct CertificateAuthority {
     pub external: bool,
     /// The key version that issues certificates.
     pub version: u32,
-    /// That version's certificate in PEM. Null while the CA waits for an outside CA.
+    /// That version's certificate in PEM. Null while the CA waits for an external CA.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub certificate: Option<String>,
     /// The certificate followed by its issuers, in PEM.

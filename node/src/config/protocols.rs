@@ -27,7 +27,7 @@ pub(crate) struct AwsConfig {
     pub(crate) required_client: Option<RequiredClient>,
 }
 
-/// The client certificate without which a handshake fails.
+/// The client certificate that a listener requires.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RequiredClient {
     /// A file with the root certificates.

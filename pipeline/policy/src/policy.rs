@@ -66,8 +66,8 @@ impl Policy {
     }
 
     /// Returns the minimum state format version that the cluster needs before it may store this
-    /// policy, and the feature that needs it. This is `None` unless the policy uses a feature that nodes on older releases would
-    /// evaluate incorrectly.
+    /// policy, and the feature that needs it. This is `None` unless the policy uses a feature that
+    /// nodes on older releases would evaluate incorrectly.
     pub fn required_format(&self) -> Option<(u16, &'static str)> {
         let names_aws = |statement: &Statement| {
             let mentions = statement.mentions();

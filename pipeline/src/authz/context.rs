@@ -131,7 +131,8 @@ impl<'a> AuthorizationContext<'a> {
         Ok(ProtectedResource::load(self.cache, &self.view.untracked(), scope)?)
     }
 
-    /// The state, for records that change only together with one that is checked at commit.
+    /// Returns the state without adding to the read set. Use it only for a record that never changes
+    /// unless a record in the read set changes too.
     pub fn untracked(&self) -> impl Records + use<'a> {
         self.view.untracked()
     }

@@ -58,7 +58,7 @@ permit_kinds! {
     ExportKeys, changes = false: ExportKeys;
     /// Allows generating random bytes and hashing, neither of which uses a key.
     DrawRandom, changes = false: UseKeys;
-    /// Allows signing with a CA's key. A profile grants that, and no role does.
+    /// Allows signing with a CA's key. Only a certificate profile grants this, and no role does.
     IssueCertificates, changes = false: ;
     /// Allows changing the caller's own ACME account and orders.
     UseAcme, changes = true: ;

@@ -66,7 +66,8 @@ system_changes! {
     RecordBackup,
     // A member's report that it has purged destroyed keys from its files.
     RecordPurge,
-    // A CA's revocation list, and a revocation that the certificate's own key has signed.
+    // These have no caller: the leader publishes CRLs, and an ACME revocation can be signed with
+    // just the certificate's private key.
     PublishCrl, RevokeThroughAcme,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,

@@ -50,7 +50,8 @@ impl Problem {
         )
     }
 
-    /// Tells a client that failed to register what it lacks. Only its own `payload` decides that.
+    /// Explains a failed registration. The explanation depends only on the client's own `payload`,
+    /// so it reveals nothing about existing accounts.
     pub(crate) fn for_request(self, resource: AcmeResource, payload: &Value) -> Self {
         if self.status != StatusCode::UNAUTHORIZED || resource != AcmeResource::NewAccount {
             self

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use crate::objects::{self, Urls};
 use crate::problem::Problem;
 
-/// Room for a certificate request with the most names, encoded twice.
+/// Large enough for the largest allowed certificate request, which ACME encodes in base64 twice.
 const BODY_MAX: usize = 128 << 10;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// No further attempt starts this close to a request's deadline.

@@ -163,7 +163,7 @@ pub(crate) async fn read_crl(call: &Call<'_>) -> HandlerResult {
     })
 }
 
-/// Vault returns whatever is below `cert/` in the field `certificate`.
+/// Vault's routes below `cert/` return their PEM in the field `certificate`, even if it is a CRL.
 fn as_certificate(pem: &str) -> Reply {
     Reply::data(json!({"certificate": pem.trim_end(), "revocation_time": 0}))
 }

@@ -355,8 +355,9 @@ impl Engine {
 }
 
 impl<'a> Location<'a> {
-    /// The places where a CA would serve this path, if one of that name exists. A namespace in the
-    /// path comes first, as it does for other mounts.
+    /// Returns each way to read this path as a namespace, a CA's name and a `pki` route. The caller
+    /// checks whether that CA exists. A namespace in the path comes first, as it does for other
+    /// mounts.
     pub(crate) fn of_cas(header: &str, path: &'a str) -> Vec<Self> {
         let header = Some(header.trim_matches('/')).filter(|name| !matches!(*name, "" | "root"));
         let prefixed = path.split_once('/').filter(|_| header.is_none());

@@ -111,7 +111,7 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         outcome: text("outcome"),
         operation: text("operation"),
         request_id: text("request_id"),
-        // A text that has no canonical form is in no record, so it finds nothing.
+        // An invalid name is not an error here. No record contains one, so the search finds nothing.
         certificate_name: text("name")
             .map(|name| SubjectName::parse(&name).map_or(name, |name| name.to_string())),
         serial: text("serial")

@@ -66,7 +66,7 @@ impl Authentication {
     }
 }
 
-/// Lets the next thread log in when it is dropped.
+/// A guard for `logging_in`. Dropping it lets the next thread log in.
 struct LoginTurn<'a>(&'a AtomicU32);
 
 impl Drop for LoginTurn<'_> {

@@ -11,7 +11,7 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 const HEADERS_MAX: usize = 100;
 /// Several times the size of a page of keys with the longest descriptions, labels and tags.
 const BODY_BYTES_MAX: usize = 64 << 20;
-/// More than any response with a plaintext has.
+/// An upper bound for the size of a response that contains a plaintext.
 const SECRET_BODY_BYTES_MAX: usize = 128 << 10;
 
 #[derive(Debug, Default)]

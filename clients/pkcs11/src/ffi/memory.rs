@@ -13,7 +13,7 @@ use crate::mechanism::{Kind, Mechanism, Parameters};
 use crate::object::{Attributes, Object};
 
 const TEMPLATE_ATTRIBUTES_MAX: CK_ULONG = 1024;
-/// The most bytes of an attribute or a mechanism's parameter.
+/// The maximum size of an attribute or of a mechanism's parameter.
 const VALUE_BYTES_MAX: CK_ULONG = 1 << 20;
 /// No machine has this much memory, so a longer input is a negative number or a mistake.
 const INPUT_BYTES_MAX: u64 = 1 << 40;

@@ -1,4 +1,5 @@
-//! Assigns handles to objects. A handle is never given to another object.
+//! Assigns the numeric handles by which an application refers to PKCS#11 objects. A handle is never
+//! reused for a different object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

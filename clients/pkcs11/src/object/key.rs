@@ -13,10 +13,12 @@ use crate::cluster::Cluster;
 use crate::error::{Result, error};
 use crate::mechanism::{Kind, MECHANISMS};
 
-/// The key label that has the `CKA_ID` which the application chose for version 1, in hexadecimal.
+/// The name of the Strongroom key label that stores an application's own `CKA_ID` for version 1, in
+/// hexadecimal.
 pub(super) const ID_LABEL: &str = "pkcs11-id";
 
-/// These need another request, which is sent only when an application reads one of them.
+/// The attributes of a public key. They need a separate request, which is sent only when an
+/// application reads one of them.
 pub(crate) const PUBLIC_KEY_ATTRIBUTES: [CK_ATTRIBUTE_TYPE; 4] =
     [CKA_PUBLIC_KEY_INFO, CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_POINT];
 

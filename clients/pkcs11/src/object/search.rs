@@ -40,7 +40,8 @@ impl Search<'_> {
             objects.extend(classes.map(|class| version.object(*class)));
         }
         if wants(CKO_CERTIFICATE) {
-            // The label and id of an issuer's certificate do not lead to a key.
+            // An issuer's certificate has no key's label or id, so all chains must be searched for
+            // it.
             let issuers_only = is_named && versions.is_empty();
             if issuers_only {
                 versions = self.all()?;
@@ -101,7 +102,8 @@ impl Search<'_> {
         self.list(None)
     }
 
-    /// `label` may be used to leave keys out.
+    /// Lists the usable key versions. `label` only reduces the work: the result can include keys
+    /// without it.
     fn list(&self, label: Option<&str>) -> Result<Vec<KeyVersion>> {
         let configured = self.cluster.config.keys.as_ref();
         let listed = match configured {

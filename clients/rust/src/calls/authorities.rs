@@ -31,12 +31,12 @@ impl Client {
         self.value(Ok(Request::get(path(ca, ""))))
     }
 
-    /// Returns the certificate request that an outside CA must sign for the CA's newest key.
+    /// Returns the certificate request that an external CA must sign for the CA's newest key.
     pub fn ca_csr(&self, ca: &str) -> Call<'_, CaCsr> {
         self.value(Ok(Request::usage(path(ca, "/csr"))))
     }
 
-    /// Stores the certificate that an outside CA has issued.
+    /// Stores the certificate that an external CA has issued.
     pub fn set_ca_certificate(
         &self,
         ca: &str,

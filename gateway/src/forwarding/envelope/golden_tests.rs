@@ -76,7 +76,7 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     suite.bytes("prefix", &[REQUEST_PREFIX]);
 
     let (request, mut body) = (crate::tests::request(), golden::sample::<Record>());
-    // This entry is older than these fields.
+    // The golden entry was written before these fields existed.
     body.about.omits_secret = false;
     body.about.aws_caller = None;
     let now = request.deadline - Duration::from_secs(5);

@@ -42,9 +42,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Subjects a raw AES key to the limit once it has encrypted for AWS's external key store. Other
-    /// raw keys are exempt, because their clients may not store the version. The key's revision does
-    /// not change.
+    /// Applies the limit on encryptions per version to a raw AES key, once the key has encrypted for
+    /// AWS's external key store. Other raw keys are exempt, because their clients may not store the
+    /// version. The key's revision does not change.
     pub(crate) fn note_xks_encryption(&mut self, id: KeyId) -> Result<(), ApplyError> {
         match view::key_by_id(&self.draft, id)? {
             Some(mut key) if !key.lifecycle.extensions.has_xks_ciphertexts => {

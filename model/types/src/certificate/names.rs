@@ -69,7 +69,8 @@ impl fmt::Display for SubjectName {
     }
 }
 
-/// Lowercases a host name and removes its final dot. `is_wildcard` accepts further labels.
+/// Lowercases a host name and removes its final dot. A label that is not valid in DNS is accepted
+/// only if `is_wildcard` returns true for it.
 pub(super) fn canonical_dns(
     text: &str,
     is_wildcard: &dyn Fn(&[&str], usize) -> bool,

@@ -77,7 +77,8 @@ pub struct AccessTombstones {
     pub valid: Vec<String>,
     pub revoked_principals: Vec<RevokePrincipal>,
     pub refused_credentials: Vec<RefuseCredential>,
-    /// The revoked certificates of CAs. A restore repeats them even if it drops all credentials.
+    /// The certificates that CAs have revoked. A restore applies these revocations again, even if it
+    /// is told to drop all credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked_certificates: Vec<crate::certificates::RevokedCertificate>,
     /// Pass this as `page_token` to get the next page. Absent on the last page.

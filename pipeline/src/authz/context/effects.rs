@@ -25,8 +25,9 @@ impl AuthorizationContext<'_> {
         }
     }
 
-    /// For an access to the request's key that something other than a role or policy grants. Fails
-    /// if a policy forbids `right`, if only policies may grant it, or if the namespace is frozen.
+    /// Checks an access to the request's key that needs no role, such as issuing under a certificate
+    /// profile. Fails if a policy forbids `right`, if only policies may grant it, or if the
+    /// namespace is frozen.
     pub fn require_unforbidden(&self, right: Right) -> Result<(), Error> {
         let resource = &self.resource;
         let version = resource.key.as_ref().map_or(0, |key| key.primary.0);

@@ -3,7 +3,7 @@
 use model::{CaIssuer, Records, StateReadError, view};
 use model_types::{Name, Namespace, Operation, Span, Time};
 
-/// Leaves time to distribute a new root, or to get a certificate from an outside CA.
+/// Leaves time to distribute a new root, or to get a certificate from an external CA.
 const NOTICE: Span = Span::from_hours(90 * 24);
 
 #[derive(Clone, Debug)]

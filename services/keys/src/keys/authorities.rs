@@ -58,8 +58,9 @@ fn load_ca_key(records: &dyn Records, id: KeyId) -> Result<Key, Error> {
     view::key_by_id(records, id)?.ok_or_else(|| Error::Internal("a CA has no key".into()))
 }
 
-/// Returns a version of a CA's key for work that no caller's permit covers, unless the key or the
-/// version is disabled. A compromised key still signs the list that revokes its certificates.
+/// Returns a version of a CA's key for work that has no caller, such as signing a CRL. Returns
+/// `None` if the key or the version is disabled. A compromised key still signs the list that revokes
+/// its certificates.
 fn enabled_version(
     records: &dyn Records,
     (id, version): (KeyId, Version),

@@ -223,7 +223,7 @@ class Api(Routes):
         return self._download(f"/v1/cas/{segment(ca)}/certificate", options)
 
     def set_ca_certificate(self, ca: str, body: Body, **options: Option) -> Any:
-        """Store the certificate that an outside CA has issued."""
+        """Store the certificate that an external CA has issued."""
         return self._change("PUT", f"/v1/cas/{segment(ca)}/certificate", body, options)
 
     def show_crl(self, ca: str, **options: Option) -> bytes:
@@ -231,7 +231,7 @@ class Api(Routes):
         return self._download(f"/v1/cas/{segment(ca)}/crl", options)
 
     def show_ca_csr(self, ca: str, **options: Option) -> Any:
-        """Get the certificate request for an outside CA to sign."""
+        """Get the certificate request for an external CA to sign."""
         return self._use(f"/v1/cas/{segment(ca)}/csr", None, options)
 
     def list_profiles(self, ca: str, **options: Option) -> Iterator[Any]:

@@ -69,7 +69,7 @@ impl AcmeProblem {
         Error::invalid_field(self.as_str(), message.into())
     }
 
-    /// The type that the service has given to an error.
+    /// Returns the ACME error type that this service has attached to `error`, if any.
     pub fn of(error: &Error) -> Option<Self> {
         let Some(ErrorDetail::Field { name }) = error.detail() else { return None };
         Self::NAMES.iter().find(|(_, known)| known == name).map(|(problem, _)| *problem)
@@ -77,7 +77,8 @@ impl AcmeProblem {
 }
 
 impl KeyService {
-    /// Serves a signed request. Also returns the binding of the account that sent it.
+    /// Verifies and serves an ACME request. Returns the id of the sender's external account binding,
+    /// which the response's URLs contain, and the result.
     pub async fn serve_acme(
         &self,
         request: &mut RequestContext,

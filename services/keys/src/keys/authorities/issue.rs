@@ -15,7 +15,7 @@ use super::profile::{Names, check_ttl, is_requester};
 use super::signer::{Signed, Signer};
 use crate::keys::KeyService;
 
-/// What a caller asks a profile for.
+/// A caller's request for a certificate, before it is checked against a profile.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificateOrder {

@@ -17,7 +17,8 @@ use super::{enabled_version, load_ca, load_ca_key};
 use crate::keys::{KeyService, check};
 
 const VALIDITY: Span = Span::from_hours(24);
-/// A list is renewed halfway, so that verifiers survive an outage of the other half.
+/// A CRL is renewed after half of its validity, so the cluster can be down for the other half before
+/// the published CRL expires.
 const RENEWAL_AGE: Span = Span::from_hours(12);
 /// Also limits how many lists a key signs while certificates are revoked one after the other.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -26,13 +27,13 @@ const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const FETCH_WAIT: Duration = Duration::from_secs(3);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The most expired revocations that one new list deletes.
+/// The maximum number of expired revocations that are deleted when one CRL is published.
 const REMOVALS_MAX: usize = 1_000;
 
 /// The newest list of each key version that has been fetched from this node, with its number.
 pub(super) type ListCache = Mutex<BTreeMap<(KeyId, Version), (u64, Arc<[u8]>)>>;
 
-/// All that a list is encoded from, besides its own number and dates.
+/// The state from which a CRL is encoded, except for its number and dates.
 struct ListSource {
     issuing: IssuingKey,
     algorithm: Algorithm,
@@ -165,7 +166,8 @@ impl KeyService {
         let previous = previous.map(|list| list.number);
         let now = self.committable_time().max(log_time);
         let mut list = SignedList {
-            // A restore loses the newest numbers, so the time keeps them increasing.
+            // CRL numbers must increase even after a restore of an older state, so they are based on
+            // the time.
             number: now.0.max(previous.map_or(0, |number| number + 1)),
             this_update: Time(now.0 / 1_000 * 1_000),
             next_update: now.plus(VALIDITY),

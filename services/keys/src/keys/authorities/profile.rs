@@ -1,4 +1,4 @@
-//! Decides what a certificate gets from a request, under a profile.
+//! Checks the names and the lifetime of a certificate request against a profile.
 
 use crypto::x509::RequestedName;
 use model::{CertificateProfile, RoleHolder};
@@ -19,7 +19,7 @@ impl Names {
         profile: &CertificateProfile,
         requested: &[RequestedName],
     ) -> Result<Self, Error> {
-        // One more, because the common name is usually repeated.
+        // Allow one extra name, because the common name usually also appears as an alternative name.
         if requested.len() > CERTIFICATE_NAMES_MAX + 1 {
             return Err(too_many_names());
         }
@@ -78,7 +78,8 @@ pub(super) fn check_ttl(profile: &CertificateProfile, ttl: Option<Span>) -> Resu
     }
 }
 
-/// A child token never has more than its parent, so the profile must list both.
+/// Whether the profile lists the caller. For a child token it must list the parents too, because a
+/// child never has more access than they have.
 pub(super) fn is_requester(profile: &CertificateProfile, caller: &Caller) -> bool {
     let is_listed = |caller: &Caller| {
         profile.requesters.iter().any(|requester| match requester {

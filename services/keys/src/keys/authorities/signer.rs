@@ -26,7 +26,7 @@ pub(super) struct Signer {
     pub(super) now: Time,
 }
 
-/// A certificate that has been signed, and that a commit has yet to release.
+/// A signed certificate. It must not be returned before its audit record is committed.
 #[derive(Debug)]
 pub(super) struct Signed {
     pub(super) der: Vec<u8>,
@@ -70,7 +70,7 @@ impl Signer {
 }
 
 impl KeyService {
-    /// Signs a certificate that ends after `ttl`, or with the CA's own.
+    /// Signs a certificate that expires after `ttl`, but no later than the CA's own certificate.
     pub(super) fn sign_as(
         &self,
         (signer, material): (&Signer, &Key),
@@ -119,7 +119,8 @@ pub(super) fn first_certificate(chain: &[u8]) -> Result<CertificateFacts, Error>
     parsed.ok_or_else(|| Error::Internal("a CA's certificate is damaged".into()))
 }
 
-/// In Unix seconds. Clients renew after a share of the lifetime, so a short one is backdated less.
+/// Returns a certificate's validity in Unix seconds. A short-lived certificate is backdated less,
+/// because clients would otherwise renew it too early.
 fn validity(now: Time, ttl: Span) -> Range<u64> {
     now.0.saturating_sub(BACKDATING_MAX.0.min(ttl.0 / 10)) / 1_000..now.plus(ttl).0 / 1_000
 }

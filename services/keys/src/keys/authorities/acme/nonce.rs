@@ -1,7 +1,7 @@
 //! ACME's protection against replay (RFC 8555, section 6.5).
 //!
-//! Any node creates nonces, without state. A nonce names the Raft term and its time, so only one
-//! leader accepts it, and has to remember it only briefly.
+//! Any node creates nonces, without state. A nonce contains a Raft term and its creation time. Only
+//! the leader of that term accepts it, and remembers it only until it expires.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -14,14 +14,15 @@ const LIFETIME: Span = Span(10 * 60_000);
 /// About 40 MB. If more are used within their lifetime, the oldest expire early.
 const REMEMBERED_MAX: usize = 500_000;
 
-/// The nonces that this node has accepted as the leader.
+/// The ACME nonces that this node has accepted as the leader, so that it can reject a replayed
+/// request.
 #[derive(Debug, Default)]
 pub(crate) struct UsedNonces(Mutex<Used>);
 
 #[derive(Debug, Default)]
 struct Used {
     by: BTreeMap<(Time, [u8; 16]), OperationId>,
-    /// Nonces up to this time may have been forgotten.
+    /// Nonces that were created up to this time may have been evicted, so they are rejected.
     forgotten_until: Time,
 }
 
