@@ -18,6 +18,10 @@ pub type SurfaceList = BTreeMap<String, BTreeSet<String>>;
 /// other headings are treated as input that callers send.
 const RESPONSE_PREFIX: &str = "answers ";
 
+/// Starts a line that lists options of which a command requires one, separated by `|`. The options
+/// also have lines of their own, which record the promise to callers.
+const CHOICE_PREFIX: &str = "one of ";
+
 /// Parses a list of headings with indented items. Lines starting with `#` are comments.
 pub fn parse(text: &str) -> SurfaceList {
     let mut list = SurfaceList::new();
@@ -56,7 +60,7 @@ pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<St
             continue;
         };
         let is_request = !heading.starts_with(RESPONSE_PREFIX);
-        for line in before {
+        for line in before.iter().filter(|line| !line.starts_with(CHOICE_PREFIX)) {
             let (name, optional) = strip_optional(line);
             match now.iter().map(|line| strip_optional(line)).find(|(now, _)| *now == name) {
                 None => changes.push(format!("{heading}: {name} is gone")),
@@ -72,7 +76,7 @@ pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<St
         let known: BTreeSet<_> = before.iter().map(|line| strip_optional(line).0).collect();
         let demands = now.iter().map(|line| strip_optional(line)).filter(|(_, optional)| !optional);
         for (name, _) in demands.filter(|(name, _)| is_request && is_input(name)) {
-            if !known.contains(name) {
+            if !known.contains(name) && !extends_a_choice(name, before, now) {
                 changes.push(format!("{heading}: {name} is asked of callers that do not know it"));
             }
         }
@@ -83,7 +87,16 @@ pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<St
 /// In a listing of the public API, lines with these prefixes describe things that callers never
 /// have to send, such as status codes and metric labels. Adding such a line is not a breaking
 /// change.
-const OFFERS: [&str; 6] = ["word ", "operation ", "status ", "variable ", "type ", "label "];
+const OFFERS: [&str; 7] =
+    ["word ", "operation ", "status ", "variable ", "type ", "label ", CHOICE_PREFIX];
+
+/// Whether `option` is a new alternative to an option that was already required.
+fn extends_a_choice(option: &str, before: &BTreeSet<String>, now: &BTreeSet<String>) -> bool {
+    now.iter().filter_map(|line| line.strip_prefix(CHOICE_PREFIX)).any(|choice| {
+        choice.split('|').any(|other| other == option)
+            && choice.split('|').any(|other| before.contains(other))
+    })
+}
 
 fn is_input(line: &str) -> bool {
     !OFFERS.iter().any(|offer| line.starts_with(offer))
@@ -276,6 +289,7 @@ fn arguments(help: &str) -> BTreeSet<String> {
             lines.insert(name.replace(['<', '>'], ""));
         }
     }
+    lines.extend(choices(usage));
     // Each option's names and its full help text.
     let mut options: Vec<(&str, String)> = Vec::new();
     let lists_options = |line: &&str| {
@@ -312,6 +326,23 @@ fn arguments(help: &str) -> BTreeSet<String> {
         }
     }
     lines
+}
+
+/// Finds the groups such as `<--role <ROLES>|--no-role>` in a usage line.
+fn choices(usage: &str) -> impl Iterator<Item = String> {
+    usage.split(" <-").skip(1).map(|rest| {
+        let mut depth = 1;
+        let group = rest.chars().take_while(|character| {
+            depth += i32::from(*character == '<') - i32::from(*character == '>');
+            depth > 0
+        });
+        let group = format!("-{}", group.collect::<String>());
+        let options = group.split('|').map(|option| match option.split_once(' ') {
+            Some((name, _)) => format!("{name} VALUE"),
+            None => option.to_owned(),
+        });
+        format!("{CHOICE_PREFIX}{}", options.collect::<Vec<_>>().join("|"))
+    })
 }
 
 /// Adds the metric names, types and label names in a `/metrics` page to `list`. For gauges it also
@@ -402,6 +433,20 @@ answers Key
                 "{from} to {to}: {actual:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_required_choice_may_gain_an_option_but_no_new_choice_may_appear() {
+        let command = |usage: &str, options: &[&str]| {
+            let help = format!("Usage: s {usage}\n\nOptions:\n  {}\n", options.join("\n  "));
+            SurfaceList::from([("s".to_owned(), arguments(&help))])
+        };
+        let released = command("<--a <A>|--b> <NAME>", &["--a <A>", "--b"]);
+        let options = ["--a <A>", "--b", "--c", "--d <D>"];
+        let wider = command("<--a <A>|--b|--c|--d <D>> <NAME>", &options);
+        assert_eq!(breaking_changes(&released, &wider), [""; 0]);
+        let second = command("<--a <A>|--b> <--c|--d <D>> <NAME>", &options);
+        assert_eq!(breaking_changes(&released, &second).len(), 2);
     }
 
     #[test]
