@@ -485,6 +485,23 @@ VAULT |= {
 }
 
 
+def on_vault_ca(fields, *path):
+    return [("authority", lambda w, k: {"path": [profile(k)["{ca}"], *path]} | fields(w, k))]
+
+
+# The first placeholder is the CA's name.
+VAULT_PKI = {
+    "Write <name>/sign/<name>": on_vault_ca(lambda *_: {"csr": CSR}, "web"),
+    "Write <name>/issue/<name>": on_vault_ca(lambda *_: {"common_name": "a.example"}, "web"),
+    "Write <name>/revoke": on_vault_ca(lambda w, k: {"serial_number": root_serial(w, k)}),
+    **{
+        f"Read <name>/{path}": on_vault_ca(lambda *_: {})
+        for path in ["ca", "ca/pem", "ca_chain", "cert/ca", "cert/ca_chain", "crl", "crl/pem", "cert/crl"]
+    },
+}
+VAULT |= VAULT_PKI
+
+
 def on_object(*fields):
     return lambda _, key: [text(IDENTIFIER, key.id), *fields]
 

@@ -185,6 +185,10 @@ def test_every_operation_has_a_generator(walk):
     for mount in ["auth", "secret", "sys", "transit"]:
         listing = Vault(ROOT_TOKEN, "default").send(f"Read {mount}?help=1").checked().json["help"].split("\n\n", 1)[1]
         vault |= {line for line in listing.splitlines() if not line.startswith(" ")}
+    # A CA's mount has no help, so its routes come from the server's table.
+    table = Path(__file__).parents[2].joinpath("protocols/vault/src/routes.rs").read_text()
+    rows = re.findall(r'^ +(\w+) +"(\S+)"', table.split("const PKI:")[1].split("};")[0], re.MULTILINE)
+    vault |= {f"{verb} <name>/{path.replace('{}', '<name>')}" for verb, path in rows}
     assert vault == set(generators.VAULT)
     listed = Path(__file__).parents[1].joinpath("tests/released/surface/aws.txt").read_text().splitlines()
     assert {line for line in listed if not line.startswith("#")} <= set(generators.AWS)
