@@ -169,6 +169,8 @@ def test_bad_requests_get_their_reason():
             f"POST /v1/cas/{ca['name']}/profiles/web/sign", {"csr": csr.public_bytes(PEM).decode()} | fields
         )
         assert (response.status_code, reason in response.json()["detail"]) == (status, True), response.text
+    missing = send(f"POST /v1/cas/{ca['name']}/profiles/absent/sign", {"csr": ""})
+    assert (missing.status_code, "profile absent" in missing.json()["detail"]) == (404, True), missing.text
     foreign = issue(create_ca())
     for field in ["certificate", "serial"]:
         assert send(f"POST /v1/cas/{ca['name']}/revoke", {field: foreign[field]}).status_code in [404, 422]

@@ -165,10 +165,10 @@ fn requests() -> Vec<Row> {
             "CA b",
         ),
         row(
-            "a missing profile",
+            "a profile of a missing CA",
             post("/v1/cas/a/profiles/b/sign", &json!({"csr": ""})),
             &["not_found"],
-            "profile b",
+            "CA a",
         ),
         row("a drill with a short digest", drill("00"), &["invalid_argument"], "state_digest"),
         row("another lineage's drill", drill(&"0".repeat(64)), &["wrong_state"], "lineage"),
