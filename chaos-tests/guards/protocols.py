@@ -58,8 +58,18 @@ class Reply:
         return any(secret in blob for blob in decoded)
 
 
+class Session(requests.Session):
+    def request(self, *arguments, **options):
+        # On a busy machine, generating an RSA key outlasts a request. The server keeps the key for the retry.
+        for _ in range(20):
+            response = super().request(*arguments, **options)
+            if response.ok or "still being generated" not in response.text:
+                break
+        return response
+
+
 def session(headers=None, certificate=None):
-    new = requests.Session()
+    new = Session()
     new.trust_env, new.verify, new.cert = False, CA, certificate
     new.headers.update(headers or {})
     return new
