@@ -170,9 +170,14 @@ def test_openssh(tmp_path):
         print(done.stderr)
         return done.stdout.strip() == getpass.getuser()
 
+    sshd = [os.environ["SSHD_BIN"], "-D", "-e", "-f", tmp_path / "sshd_config"]
     if os.geteuid() == 0:
-        Path("/run/sshd").mkdir(exist_ok=True)
-    with server(PORTS[1], os.environ["SSHD_BIN"], "-D", "-e", "-f", tmp_path / "sshd_config"):
+        # As root, sshd needs its own user and directory, which only its installed package creates.
+        users = Path("/etc/passwd").read_text() + "sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n"
+        (tmp_path / "passwd").write_text(users)
+        prepare = 'mount --bind "$0" /etc/passwd && mount -t tmpfs tmpfs /run && mkdir /run/sshd && exec "$@"'
+        sshd = ["unshare", "--mount", "sh", "-c", prepare, tmp_path / "passwd", *sshd]
+    with server(PORTS[1], *sshd):
         for key in ["ssh-ca", "login"]:
             shutil.copy(tmp_path / f"{key}.pub", tmp_path / "authorized")
             assert log_in(key)
