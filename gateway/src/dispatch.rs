@@ -429,8 +429,10 @@ impl<N: Node> Dispatcher<N> {
             AttemptOutcome::Retry(AttemptError::Unknown) => Attempt::Unknown,
         };
         FORWARDED[attempt].inc();
-        // The time spent on a leader that has failed is part of the failover.
-        if attempt != Attempt::Answered && watch.borrow().is_none_or(|(_, leader)| leader != to) {
+        // The time spent on a leader that has failed is part of the failover. Its connection can
+        // time out before the election ends, so any failure before the deadline counts.
+        let is_replaced = || watch.borrow().is_none_or(|(_, leader)| leader != to);
+        if attempt != Attempt::Answered && (Instant::now() < request.deadline || is_replaced()) {
             stage.finish_as(Stage::LeaderWait);
         }
         outcome

@@ -98,3 +98,12 @@ async fn failed_and_cancelled_requests_are_reported_with_their_last_stage() {
         assert_eq!(spans.last().unwrap().name, stage);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_connection_counts_as_failover_before_a_new_leader_is_known() {
+    let (cluster, mut spans) = traced_cluster(Some(2), 1.0);
+    cluster.inject_fault(2, Fault::Dead);
+    serve(&cluster, None, async {}).await;
+    let stages: Vec<_> = drain(&mut spans).iter().map(|span| span.name).collect();
+    assert!(stages.contains(&"leader_wait") && !stages.contains(&"forward"), "{stages:?}");
+}
