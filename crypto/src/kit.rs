@@ -16,7 +16,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use self::shamir::Point;
-use crate::share::{self as kek_share, PrivateKey};
+use crate::kek_wrap::{self, PrivateKey};
 use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, cipher::gcm};
 use share::SECRET_LEN;
 
@@ -109,7 +109,7 @@ impl KitPrivateKey {
     /// public key of a node's HSM. The plaintext KEK is briefly in memory and then zeroized.
     pub fn rewrap(&self, escrowed: &[u8], recipient: &[u8]) -> Result<Vec<u8>, KitError> {
         let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
-        Ok(kek_share::wrap(recipient, &kek)?)
+        Ok(kek_wrap::wrap(recipient, &kek)?)
     }
 
     /// Checks that this recovery kit can unwrap the KEK in `escrowed`, and that the KEK decrypts

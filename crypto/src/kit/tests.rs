@@ -23,7 +23,7 @@ fn kit_reconstructed_from_share_files_rewraps_a_kek() {
     let (kit, shares) = kit();
     let slot = PrivateKey::generate().unwrap();
     let kek = SecretBytes::random(32).unwrap();
-    let escrowed = kek_share::wrap(kit.public(), &kek).unwrap();
+    let escrowed = kek_wrap::wrap(kit.public(), &kek).unwrap();
     for chosen in [[0, 1], [1, 2], [2, 0]] {
         let shares = chosen.map(|index| reparse(&shares[index]));
         let back = KitPrivateKey::combine(&shares).unwrap();
@@ -128,11 +128,11 @@ fn check_accepts_only_the_matching_kek() {
         sealed.extend_from_slice(&tag);
         sealed
     };
-    let escrowed = kek_share::wrap(kit.public(), &kek).unwrap();
+    let escrowed = kek_wrap::wrap(kit.public(), &kek).unwrap();
     let canary = sealed_canary(&[7; 16]);
     assert_eq!(kit.check(&escrowed, &[7; 16], &canary), Ok(()));
     assert_eq!(kit.check(&escrowed, &[8; 16], &canary), Err(KitError::WrongKit));
     assert_eq!(kit.check(&escrowed, &[7; 16], &canary[1..]), Err(KitError::WrongKit));
-    let other = kek_share::wrap(kit.public(), &SecretBytes::random(32).unwrap()).unwrap();
+    let other = kek_wrap::wrap(kit.public(), &SecretBytes::random(32).unwrap()).unwrap();
     assert_eq!(kit.check(&other, &[7; 16], &canary), Err(KitError::WrongKit));
 }

@@ -133,7 +133,7 @@ pub(crate) fn formats(
         _ if algorithm.has_public_key() => vec![PKCS8],
         _ if is_opaque && is_symmetric => vec![RAW, TRANSPARENT_SYMMETRIC_KEY, OPAQUE],
         _ if !is_opaque => vec![RAW, TRANSPARENT_SYMMETRIC_KEY],
-        // The cluster does not convert the keys that it cannot use.
+        // Opaque material is never parsed, so it cannot be converted to another format.
         _ => match registered {
             Some(RAW | OPAQUE) | None => vec![OPAQUE, RAW],
             Some(format) => vec![format],

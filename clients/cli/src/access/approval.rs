@@ -57,7 +57,7 @@ pub struct Decide {
     /// A note that is kept with the request and in the audit log
     #[arg(long, value_name = "TEXT", default_value = "")]
     comment: String,
-    /// Decide without a question if the request has this hash
+    /// Do not ask for confirmation, but fail unless the request has this hash
     #[arg(long)]
     hash: Option<String>,
     /// Do not ask for confirmation

@@ -4,7 +4,7 @@
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use crypto::SecretBytes;
-use crypto::share::{self, PrivateKey};
+use crypto::kek_wrap::{self, PrivateKey};
 
 use super::contents::NodeSecrets;
 use crate::error::HsmError;
@@ -56,7 +56,7 @@ impl NodeKeyPairs {
     }
 
     pub(super) fn unwrap_share(&self, share: &[u8]) -> Result<SecretBytes, HsmError> {
-        share::parse(share).map_err(|error| HsmError::BadShare(error.to_string()))?;
+        kek_wrap::parse(share).map_err(|error| HsmError::BadShare(error.to_string()))?;
         let plaintext = self.enrolment.open(share);
         plaintext.map_err(|_| {
             HsmError::BadShare("it is not for the enrolment key of this slot".to_owned())

@@ -3,7 +3,7 @@
 
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut, KeyInit};
-use crypto::share;
+use crypto::kek_wrap;
 use crypto::{Aes256Gcm16, GcmCiphertext, SecretBytes};
 
 use crate::error::HsmError;
@@ -93,5 +93,5 @@ pub(crate) fn generate_kek(
 
 fn wrap_to(recipient: &[u8], key: &SecretBytes) -> Result<Vec<u8>, Fault> {
     spki::rsa_parts(recipient)?;
-    share::wrap(recipient, key).map_err(|_| Fault::Permanent(HsmError::BadRecipient))
+    kek_wrap::wrap(recipient, key).map_err(|_| Fault::Permanent(HsmError::BadRecipient))
 }

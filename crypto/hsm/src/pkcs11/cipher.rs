@@ -3,7 +3,7 @@
 use std::ffi::c_ulong;
 use std::ptr;
 
-use crypto::share::OaepHash;
+use crypto::kek_wrap::OaepHash;
 use crypto::{GcmCiphertext, SecretBytes};
 use cryptoki::context::Function;
 use cryptoki::error::{Error, RvError};

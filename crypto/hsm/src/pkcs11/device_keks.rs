@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use crypto::share::{self, OaepHash};
+use crypto::kek_wrap::{self, OaepHash};
 use crypto::{GcmCiphertext, SecretBytes};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
@@ -62,7 +62,7 @@ fn wrap_for_recipients(
     let hash = OaepHash::Sha1;
     let wrap = |recipient: &Vec<u8>| {
         let wrapped = shares::wrap_to(objects.raw(), hash, recipient, key)?;
-        Ok::<_, Fault>(share::assemble(hash, &wrapped))
+        Ok::<_, Fault>(kek_wrap::assemble(hash, &wrapped))
     };
     let shares = recipients.iter().map(wrap).collect::<Result<_, _>>()?;
     let canary = seal(objects, iv_source, key, &canary::plaintext(), &canary::aad(kek));

@@ -6,7 +6,7 @@
 //! KEK.
 
 use crypto::SecretBytes;
-use crypto::share::{OaepHash, wrap_with};
+use crypto::kek_wrap::{OaepHash, wrap_with};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, ObjectHandle};

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use crypto::share::OaepHash;
+use crypto::kek_wrap::OaepHash;
 use cryptoki::mechanism::Mechanism;
 
 use super::faults::classify;

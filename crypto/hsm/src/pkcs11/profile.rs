@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crypto::share::OaepHash;
+use crypto::kek_wrap::OaepHash;
 use crypto::wrapped::WrapSuite;
 
 use crate::error::HsmError;

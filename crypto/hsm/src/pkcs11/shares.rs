@@ -1,7 +1,7 @@
 //! Moves KEKs between HSMs: wraps a KEK to a node's RSA public key (its enrolment key), and unwraps
 //! KEKs that were wrapped to this node.
 
-use crypto::share::{self, OaepHash};
+use crypto::kek_wrap::{self, OaepHash};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, ObjectHandle};
@@ -42,7 +42,7 @@ pub(super) fn open<T>(
     open: impl Fn(&Mechanism<'_>, ObjectHandle, &[u8]) -> Result<T, Error>,
 ) -> Result<T, Fault> {
     let bad = |reason: String| Fault::Permanent(HsmError::BadShare(reason));
-    let (hash, ciphertext) = share::parse(share).map_err(|error| bad(error.to_string()))?;
+    let (hash, ciphertext) = kek_wrap::parse(share).map_err(|error| bad(error.to_string()))?;
     let private = objects.private_key(NodeKeyRole::Enrolment, name)?;
     let attempt =
         || open(&oaep(hash), private, ciphertext).map_err(|error| classify_decrypt_error(&error));

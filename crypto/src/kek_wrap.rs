@@ -1,5 +1,4 @@
-//! The format of a KEK that is wrapped to one RSA public key. The code calls this a "share", but it
-//! is a complete copy of the KEK, not a Shamir share.
+//! The format of a KEK that is wrapped to one RSA public key.
 //!
 //! ```text
 //! hash u8 (1: SHA-1, 2: SHA-256; MGF1 with the same, empty label) | RSA-OAEP ciphertext
@@ -43,14 +42,14 @@ pub fn assemble(hash: OaepHash, ciphertext: &[u8]) -> Vec<u8> {
 }
 
 /// Splits a wrapped KEK into its OAEP hash and ciphertext.
-pub fn parse(share: &[u8]) -> Result<(OaepHash, &[u8]), CryptoError> {
-    let hash = match share.first() {
+pub fn parse(wrapped: &[u8]) -> Result<(OaepHash, &[u8]), CryptoError> {
+    let hash = match wrapped.first() {
         Some(1) => OaepHash::Sha1,
         Some(2) => OaepHash::Sha256,
-        Some(_) => return Err(CryptoError::Malformed("a share that names an unknown hash")),
-        None => return Err(CryptoError::Malformed("an empty share")),
+        Some(_) => return Err(CryptoError::Malformed("a wrapped KEK that names an unknown hash")),
+        None => return Err(CryptoError::Malformed("an empty wrapped KEK")),
     };
-    Ok((hash, &share[1..]))
+    Ok((hash, &wrapped[1..]))
 }
 
 /// Wraps a KEK to an RSA `SubjectPublicKeyInfo` of at least 3072 bits. Uses OAEP with SHA-1, which
@@ -120,8 +119,8 @@ impl PrivateKey {
     }
 
     /// Unwraps a KEK that was wrapped to this key.
-    pub fn open(&self, share: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
-        let (hash, ciphertext) = parse(share).map_err(|_| CryptographicFailure)?;
+    pub fn open(&self, wrapped: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
+        let (hash, ciphertext) = parse(wrapped).map_err(|_| CryptographicFailure)?;
         let mut length = 0;
         let opened = SecretBytes::fill(self.key.min_output_size(), |buffer| {
             let opened = self.key.decrypt(algorithm(hash), ciphertext, buffer, None);
@@ -147,24 +146,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_opens_with_its_key_and_with_no_other() {
+    fn a_wrapped_kek_opens_with_its_key_and_with_no_other() {
         let (ours, theirs) = (PrivateKey::generate().unwrap(), PrivateKey::generate().unwrap());
         let kek = SecretBytes::random(32).unwrap();
-        let sha256_share = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
-        assert!(ours.open(&sha256_share).unwrap().ct_eq(&kek));
-        let share = wrap(ours.public(), &kek).unwrap();
-        assert!(ours.open(&share).unwrap().ct_eq(&kek));
-        assert!(theirs.open(&share).is_err());
+        let with_sha256 = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
+        assert!(ours.open(&with_sha256).unwrap().ct_eq(&kek));
+        let wrapped = wrap(ours.public(), &kek).unwrap();
+        assert!(ours.open(&wrapped).unwrap().ct_eq(&kek));
+        assert!(theirs.open(&wrapped).is_err());
         let again = PrivateKey::from_pkcs8(SecretBytes::from_zeroizing(Zeroizing::new(
             ours.pkcs8().expose(<[u8]>::to_vec),
         )));
-        assert!(again.unwrap().open(&share).unwrap().ct_eq(&kek));
-        for at in [0, 1, 200, share.len() - 1] {
-            let mut damaged = share.clone();
+        assert!(again.unwrap().open(&wrapped).unwrap().ct_eq(&kek));
+        for at in [0, 1, 200, wrapped.len() - 1] {
+            let mut damaged = wrapped.clone();
             damaged[at] ^= 0x40;
             assert!(ours.open(&damaged).is_err(), "byte {at}");
         }
-        assert!(ours.open(&share[..share.len() - 1]).is_err());
+        assert!(ours.open(&wrapped[..wrapped.len() - 1]).is_err());
         assert!(ours.open(&[]).is_err());
         assert_eq!(format!("{ours:?}"), "PrivateKey(..)");
     }
