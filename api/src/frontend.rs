@@ -65,7 +65,9 @@ impl MeteredRoute {
         receipt: Receipt,
         started_at: Instant,
     ) -> Response {
-        let (route, status, took) = (&self.route, response.status(), started_at.elapsed());
+        let route = &self.route;
+        let status = response.status();
+        let took = started_at.elapsed();
         self.metrics.count(status, took);
         gateway::Protocol::Rest.count_request(status.as_u16() < 400, took);
         debug!(request_id = ids.request_id(), route = route.name, status = status.as_u16(), ?took);
@@ -154,7 +156,8 @@ where
         if let Some(head) = request.extensions_mut().remove::<LegacyHead>() {
             return Box::pin(self.serve_legacy(&metered.route, handler, request, head)).await;
         }
-        let (started_at, ids) = (Instant::now(), self.ids(request.headers()));
+        let started_at = Instant::now();
+        let ids = self.ids(request.headers());
         let conditions = Conditions::parse(request.method(), request.headers());
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
@@ -179,7 +182,8 @@ where
         handler: &Handler<N, StreamedReply>,
         request: Request,
     ) -> Response {
-        let (started_at, ids) = (Instant::now(), self.ids(request.headers()));
+        let started_at = Instant::now();
+        let ids = self.ids(request.headers());
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
         let response = match result {
@@ -198,7 +202,8 @@ where
         handler: &Handler<N, OriginalRequest>,
         request: Request,
     ) -> Response {
-        let (started_at, ids) = (Instant::now(), self.ids(request.headers()));
+        let started_at = Instant::now();
+        let ids = self.ids(request.headers());
         let mut stored = Request::builder()
             .extension(request.extensions().get::<ClientInfo>().cloned().unwrap_or_default());
         for name in [AUTHORIZATION.as_str(), wire::header::REQUEST_ID] {

@@ -50,7 +50,8 @@ impl Axes {
     }
 
     fn y(&self, ms: f64) -> f64 {
-        let (lowest, highest) = (f64::from(self.exponents.0), f64::from(self.exponents.1));
+        let lowest = f64::from(self.exponents.0);
+        let highest = f64::from(self.exponents.1);
         (BOTTOM - (BOTTOM - TOP) * (ms.log10() - lowest) / (highest - lowest)).round()
     }
 

@@ -24,7 +24,8 @@ pub fn metrics(cluster: &DevCluster) -> Vec<SocketAddr> {
 
 /// Returns a workload in which each request creates a new key whose name starts with `prefix`.
 pub fn create(target: &LoadTarget, prefix: &str) -> Workload {
-    let (token, prefix) = (target.token.clone(), prefix.to_owned());
+    let token = target.token.clone();
+    let prefix = prefix.to_owned();
     Workload::new(move |name| {
         let key = CreateKey { name: format!("{prefix}-{name}"), ..CreateKey::default() };
         Request::json(&token, "/v1/keys", &key)

@@ -51,7 +51,8 @@ impl EtcdCluster {
         let peers = (0..NODES).map(peer).collect::<Vec<_>>().join(",");
         let nodes = ports.iter().enumerate().map(|(n, [client, peer, metrics])| {
             let name = format!("e{}", n + 1);
-            let (client_url, peer_url) = (format!("https://{client}"), format!("https://{peer}"));
+            let client_url = format!("https://{client}");
+            let peer_url = format!("https://{peer}");
             let mut command = command_without_variables(&program, "ETCD_");
             command
                 .current_dir(folder.path())
@@ -132,7 +133,8 @@ impl EtcdCluster {
 /// Returns a workload in which each request puts a `bytes`-long value under a new key that starts
 /// with `prefix`.
 pub fn put(prefix: &str, bytes: usize) -> Workload {
-    let (prefix, value) = (prefix.to_owned(), vec![7; bytes]);
+    let prefix = prefix.to_owned();
+    let value = vec![7; bytes];
     Workload::new(move |name| {
         let key = format!("{prefix}-{name}");
         let put = [encode_field(1, key.as_bytes()), encode_field(2, &value)].concat();

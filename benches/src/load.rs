@@ -99,7 +99,8 @@ impl LoadTarget {
             .expect("the provider supports TLS 1.3")
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let (protocol, tls) = (Protocol::Http1, Arc::new(config));
+        let protocol = Protocol::Http1;
+        let tls = Arc::new(config);
         Self { addresses, processes, token: token.to_owned(), protocol, expects_401: false, tls }
     }
 
@@ -202,19 +203,22 @@ impl LoadTarget {
 
         sleep_until(measured.start).await;
         let own = [std::process::id()];
-        let (server_cpu, load_cpu) = (cpu::seconds_of_each(&self.processes), cpu::seconds(&own));
+        let server_cpu = cpu::seconds_of_each(&self.processes);
+        let load_cpu = cpu::seconds(&own);
         sleep_until(measured.end).await;
         let server_cpu = cpu::seconds_of_each(&self.processes).into_iter().zip(server_cpu);
         let server_cpu = server_cpu.map(|(now, before)| now - before).collect();
         let load_cpu = cpu::seconds(&own) - load_cpu;
 
-        let (mut latency_us, mut completed) = (histogram(), 0);
+        let mut latency_us = histogram();
+        let mut completed = 0;
         for caller in callers {
             let (latencies, sent) = caller.await.expect("a client task failed");
             latency_us.add(&latencies).expect("the histograms have the same bounds");
             completed += sent;
         }
-        let (requests, seconds) = (latency_us.len(), duration.as_secs_f64());
+        let requests = latency_us.len();
+        let seconds = duration.as_secs_f64();
         RoundResult { requests, completed, seconds, latency_us, server_cpu, load_cpu }
     }
 }

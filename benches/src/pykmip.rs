@@ -27,10 +27,11 @@ pub struct PyKmipServer {
 impl PyKmipServer {
     /// Starts a server that accepts the client certificate of the development cluster with this CA.
     pub async fn start(ca: &Path) -> Self {
-        let (folder, address) =
-            (TempDir::with_prefix("strongroom-pykmip-").expect("a folder"), reserve_address());
+        let folder = TempDir::with_prefix("strongroom-pykmip-").expect("a folder");
+        let address = reserve_address();
         let certificate = write_self_signed_certificate(folder.path());
-        let (home, config) = (folder.path().display(), folder.path().join("server.conf"));
+        let home = folder.path().display();
+        let config = folder.path().join("server.conf");
         let text = format!(
             "[server]\nhostname=127.0.0.1\nport={}\ncertificate_path={home}/tls.crt\nkey_path={home}/tls.key\n\
              ca_path={}\nauth_suite=TLS1.2\npolicy_path={home}\ndatabase_path={home}/objects.db\nlogging_level=WARNING\n",
@@ -52,7 +53,8 @@ impl PyKmipServer {
             |name| fs::read_to_string(ca.with_file_name(name)).expect("`dev` wrote the file");
         let identity =
             Identity::from_pem(&certificate, &read("kmip-cert.pem"), &read("kmip-key.pem"));
-        let (identity, address) = (identity.expect("the files are PEM"), address.to_string());
+        let identity = identity.expect("the files are PEM");
+        let address = address.to_string();
         let deadline = Instant::now() + Duration::from_mins(1);
         while let Err(error) = identity.connect(&address).await {
             assert!(Instant::now() < deadline, "{error}: {:?}", fs::read_to_string(log));

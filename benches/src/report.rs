@@ -156,8 +156,12 @@ pub fn table(rows: &[ResultRow]) -> String {
     let ms = |us: u64| format!("{}.{:02}", us / 1_000, us % 1_000 / 10);
     for row in rows {
         let ResultRow { subject, rate, server_cpu_us, load_cpu_us, .. } = row;
-        let (p50, p99, p999) = (ms(row.p50_us), ms(row.p99_us), ms(row.p999_us));
-        let (rate, server, load) = (rate.format(0), server_cpu_us.format(1), load_cpu_us.format(1));
+        let p50 = ms(row.p50_us);
+        let p99 = ms(row.p99_us);
+        let p999 = ms(row.p999_us);
+        let rate = rate.format(0);
+        let server = server_cpu_us.format(1);
+        let load = load_cpu_us.format(1);
         writeln!(table, "| {subject} | {rate} | {server} | {load} | {p50} | {p99} | {p999} |")
             .expect("writing to a String cannot fail");
     }

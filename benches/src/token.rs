@@ -70,7 +70,8 @@ impl BenchToken {
     /// the parent process.
     pub fn from_args() -> Option<(String, Self)> {
         let mut args = std::env::args().skip(1);
-        let (phase, folder) = (args.next()?, args.next()?.into());
+        let phase = args.next()?;
+        let folder = args.next()?.into();
         let pkcs11 = args.next().zip(args.next()).map(|(module, label)| (module.into(), label));
         Some((phase, Self { folder, pkcs11 }))
     }
@@ -197,7 +198,8 @@ impl RawToken {
     /// Panics if `work` panics.
     pub fn rate<T: Sync>(self, items: &[T], work: impl Fn(&Session, &T) + Sync) -> f64 {
         let Self { library, sessions } = self;
-        let (shares, work) = (items.chunks(items.len().div_ceil(sessions.len())), &work);
+        let shares = items.chunks(items.len().div_ceil(sessions.len()));
+        let work = &work;
         let started_at = Instant::now();
         let sessions: Vec<Session> = std::thread::scope(|threads| {
             let workers: Vec<_> = sessions

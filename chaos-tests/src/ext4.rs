@@ -57,7 +57,8 @@ impl Ext4 {
     pub fn mount_at(dir: &Path, mebibytes: u64) -> Result<Self, ProgramError> {
         remove_leftovers();
         let folder = TempDir::with_prefix(prefix()).map_err(ProgramError::io("the disk image"))?;
-        let (image, contents) = (folder.path().join("image"), folder.path().join("contents"));
+        let image = folder.path().join("image");
+        let contents = folder.path().join("contents");
         copy_directory(dir, &contents)?;
         let created = fs::File::create(&image).and_then(|file| file.set_len(mebibytes << 20));
         created.map_err(ProgramError::io("the disk image"))?;

@@ -63,7 +63,8 @@ impl Hosts {
     }
 
     async fn connect(&self, number: u8, name: &str, addresses: &str) {
-        let (network, address) = (format!("host{number}"), Ipv4Addr::new(10, 244, 1, number));
+        let network = format!("host{number}");
+        let address = Ipv4Addr::new(10, 244, 1, number);
         self.machine.attach_network(&network, number.into(), address).await;
         let root = self.root(name);
         let script = format!(

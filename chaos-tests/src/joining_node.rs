@@ -67,7 +67,8 @@ impl NodeFiles {
         slot: impl FnOnce(&str) -> (String, Option<SoftHsm>),
     ) -> Self {
         fs::create_dir_all(folder).expect("the directory is created");
-        let (pin_file, data_dir) = (folder.join("pin"), folder.join("data"));
+        let pin_file = folder.join("pin");
+        let data_dir = folder.join("data");
         let pin = format!("{:016x}", getrandom::u64().expect("randomness"));
         fs::write(&pin_file, &pin).expect("written");
         let (slot, hsm) = slot(&pin);
@@ -82,7 +83,8 @@ impl NodeFiles {
         );
         let config = folder.join("config.toml");
         fs::write(&config, text).expect("written");
-        let (name, folder) = (name.to_owned(), folder.to_owned());
+        let name = name.to_owned();
+        let folder = folder.to_owned();
         Self { name, folder, config, data_dir, hsm, listen_addresses: listens }
     }
 
@@ -256,7 +258,8 @@ fn make_token(folder: &Path, label: &str, pin: &str) -> SoftHsm {
         "/usr/local/lib/softhsm/libsofthsm2.so",
     ];
     let module = MODULES.iter().map(PathBuf::from).find(|module| module.is_file());
-    let (tokens_dir, softhsm2_conf) = (folder.join("tokens"), folder.join("softhsm2.conf"));
+    let tokens_dir = folder.join("tokens");
+    let softhsm2_conf = folder.join("softhsm2.conf");
     fs::create_dir_all(&tokens_dir).expect("the directory is created");
     let text = format!(
         "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",

@@ -152,8 +152,8 @@ async fn run_scenario(options: &RunOptions) -> Outcome<Verdict> {
     eprintln!("{}\nTo repeat this run: {}", options.scenario.description, options.command);
     let stop = CancellationToken::new();
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let (mut terminate, mut hangup) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
     let interrupted_twice = async {
         interrupt.recv().await;
         eprintln!("\nEnding the faults and checking the run so far. Press Ctrl-C again to quit.");

@@ -126,7 +126,8 @@ fn mapping(line: &str) -> Option<Mapping> {
     let mut args = line.split_whitespace();
     let (start, end) = args.next()?.split_once('-')?;
     let number = |text| u64::from_str_radix(text, 16).ok();
-    let (start, end) = (number(start)?, number(end)?);
+    let start = number(start)?;
+    let end = number(end)?;
     let permissions = args.next()?;
     let readable = permissions.starts_with('r');
     let name = args.nth(3).unwrap_or_default().to_owned();

@@ -177,7 +177,8 @@ impl PeerProxy {
         let shared = Arc::clone(&recordings);
         let new_observer = move || -> StreamObserver {
             let mut streams = lock(&shared);
-            let (index, shared) = (streams.len(), Arc::clone(&shared));
+            let index = streams.len();
+            let shared = Arc::clone(&shared);
             streams.push(Vec::new());
             Box::new(move |bytes| lock(&shared)[index].extend_from_slice(bytes))
         };

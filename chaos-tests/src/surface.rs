@@ -129,8 +129,9 @@ pub fn merge(released: &SurfaceList, current: &SurfaceList) -> SurfaceList {
 /// Extracts two lists from an `OpenAPI` document: routes with their parameters, and request and
 /// response schemas.
 pub fn http(document: &Value) -> (SurfaceList, SurfaceList) {
-    let (mut routes, mut request_schemas, mut response_schemas) =
-        (SurfaceList::new(), BTreeSet::new(), BTreeSet::new());
+    let mut routes = SurfaceList::new();
+    let mut request_schemas = BTreeSet::new();
+    let mut response_schemas = BTreeSet::new();
     let schemas = &document["components"]["schemas"];
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
@@ -348,7 +349,8 @@ fn choices(usage: &str) -> impl Iterator<Item = String> {
 /// Adds the metric names, types and label names in a `/metrics` page to `list`. For gauges it also
 /// adds the label values, except those of the `version` and `node` labels.
 pub fn metrics(exposition: &str, list: &mut SurfaceList) {
-    let (mut name, mut kind) = ("", "");
+    let mut name = "";
+    let mut kind = "";
     for line in exposition.lines() {
         if let Some(of) = line.strip_prefix("# TYPE ") {
             (name, kind) = of.split_once(' ').expect("a name and a type");
@@ -468,7 +470,8 @@ answers Key
 
     #[test]
     fn the_lists_only_grow() {
-        let (released, current) = (parse("a\n  [x]\n  y\n"), parse("a\n  x\n  z\nb\n"));
+        let released = parse("a\n  [x]\n  y\n");
+        let current = parse("a\n  x\n  z\nb\n");
         assert_eq!(print(&merge(&released, &current)), "a\n  [x]\n  y\n  z\nb\n");
         let released = parse("a\n  x\nanswers b\n  [x]\n  y\n");
         let current = parse("a\n  [x]\nanswers b\n  x\n  [y]\n");

@@ -8,7 +8,8 @@ use crate::program::{ProgramError, run};
 /// Compiles C `source` to the file `name` in `folder`, and returns its path. A name that ends in
 /// `.so` gives a shared library.
 pub fn build(source: &str, name: &str, folder: &Path) -> Result<PathBuf, ProgramError> {
-    let (file, built) = (folder.join(format!("{name}.c")), folder.join(name));
+    let file = folder.join(format!("{name}.c"));
+    let built = folder.join(name);
     std::fs::write(&file, source).map_err(ProgramError::io(name))?;
     let mut compile = Command::new("cc");
     compile.args(["-O1", "-Wall", "-Werror", "-o"]).args([&built, &file]);

@@ -63,7 +63,8 @@ impl ToolWorkspace {
         command.args(arguments).current_dir(self.folder.path());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         let output = run_within(TOOL_TIMEOUT, &mut command).await;
-        let (program, printed) = (program.as_ref().display(), output_text(&output));
+        let program = program.as_ref().display();
+        let printed = output_text(&output);
         assert!(output.status.success(), "{program} {arguments:?}: {}\n{printed}", output.status);
         printed
     }

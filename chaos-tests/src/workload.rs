@@ -105,7 +105,8 @@ impl Load {
     /// verification.
     pub fn changes(cluster: &impl WorkloadTarget, clients: u32, seed: u64) -> Self {
         Self::start(cluster, clients, seed, |mut caller, acknowledged, stop| async move {
-            let (mut created, mut own) = (0, Vec::new());
+            let mut created = 0;
+            let mut own = Vec::new();
             while !stop.is_cancelled() {
                 let node = caller.any_node();
                 let roll = caller.random.within(0..100);
@@ -151,7 +152,8 @@ impl Load {
     /// Starts the chaos tool's workload: clients that use, change and revoke a few shared keys, lose
     /// their access, and retry on other nodes.
     pub fn mixed(cluster: &impl WorkloadTarget, options: &WorkloadOptions, seed: u64) -> Self {
-        let (recorder, stop) = (Arc::default(), CancellationToken::new());
+        let recorder = Arc::default();
+        let stop = CancellationToken::new();
         let (mixed, callers) =
             MixedWorkload::start(cluster, options, seed, &recorder, stop.clone());
         Self { recorder, acknowledged: Arc::default(), stop, callers, mixed: Some(mixed) }

@@ -22,7 +22,8 @@ pub(crate) struct Series {
 /// Draws bars for each series, later ones in front.
 pub(crate) fn last_hour(description: &str, series: &[Series], label: fn(u64) -> String) -> Markup {
     let top = axis_top(series.iter().flat_map(|it| &it.points).map(|it| it.1).max().unwrap_or(0));
-    let (right, bottom) = (LEFT + 60 * MINUTE_WIDTH, TOP + PLOT_HEIGHT);
+    let right = LEFT + 60 * MINUTE_WIDTH;
+    let bottom = TOP + PLOT_HEIGHT;
     html! {
         svg.chart viewBox="0 0 360 128" role="img" aria-label=(description) {
             @for (value, y) in [(top, TOP), (top / 2, TOP + PLOT_HEIGHT / 2), (0, bottom)] {

@@ -53,8 +53,8 @@ pub(crate) fn time_or_never(context: &Context, at: Option<Time>) -> Markup {
 
 /// A principal's name and the start of its id, linked to its page.
 pub(crate) fn principal(context: &Context, names: &PrincipalNames, id: &str) -> Markup {
-    let (is_generated, name) =
-        (id.starts_with("token:") || id.starts_with("machine:"), names.names.get(id));
+    let is_generated = id.starts_with("token:") || id.starts_with("machine:");
+    let name = names.names.get(id);
     let short = id
         .find(':')
         .filter(|_| is_generated || name.is_some())

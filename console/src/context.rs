@@ -52,8 +52,9 @@ pub(crate) async fn serve(request: BrowserRequest, handler: Handler) -> Response
         let detail = "This form belongs to another session, so nothing was changed. Go back and reload the page.";
         return layout::public(layout::error_page(&problem(Code::Forbidden, detail)));
     }
-    let (csrf_token, now, api) =
-        (session::derive("csrf", session), request.console.now(), request.api.clone());
+    let csrf_token = session::derive("csrf", session);
+    let now = request.console.now();
+    let api = request.api.clone();
     let mut context =
         Context { request, api, permissions: Permissions::default(), csrf_token, now };
     let output = match context.load_permissions().await {

@@ -67,7 +67,8 @@ impl OperatorsFile {
 
     /// Parses an operators file, which must have a threshold and at least one operator.
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
-        let (mut threshold, mut operators) = (None, Vec::new());
+        let mut threshold = None;
+        let mut operators = Vec::new();
         for (line, name, value) in lines(text)? {
             let line_error = |reason| AdmissionFileError::Line { line, reason };
             match name {
@@ -114,7 +115,8 @@ impl GrantFile {
     /// Parses a file with the operators' advance approval for joining nodes. Does not verify the
     /// signatures.
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
-        let (mut statement, mut file) = (None, Self::default());
+        let mut statement = None;
+        let mut file = Self::default();
         for (line, name, value) in lines(text)? {
             let line_error = |reason| AdmissionFileError::Line { line, reason };
             match name {

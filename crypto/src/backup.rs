@@ -299,7 +299,8 @@ mod tests {
 
     #[test]
     fn only_recipients_can_decrypt() {
-        let (ours, theirs) = (Identities::generate(), Identities::generate());
+        let ours = Identities::generate();
+        let theirs = Identities::generate();
         let to = [ours.recipients(), theirs.recipients()].concat();
         for length in [0, 1, 65_535, 65_536, 65_537, 200_000] {
             let plaintext = vec![7; length];

@@ -14,7 +14,8 @@ pub fn digest(hash: HashFunction, message: &[u8]) -> Result<Vec<u8>, CryptoError
     let mut digest = vec![0; ffi::EVP_MAX_MD_SIZE as usize];
     // SAFETY: the message is passed with its own length, and any digest fits into the output.
     let status = unsafe {
-        let (input, output) = (message.as_ptr().cast(), digest.as_mut_ptr());
+        let input = message.as_ptr().cast();
+        let output = digest.as_mut_ptr();
         ffi::EVP_Digest(input, message.len(), output, ptr::null_mut(), md(hash), ptr::null_mut())
     };
     digest.truncate(hash.bytes());
@@ -23,10 +24,12 @@ pub fn digest(hash: HashFunction, message: &[u8]) -> Result<Vec<u8>, CryptoError
 
 /// Returns the HMAC of `message`.
 pub fn hmac(hash: HashFunction, key: &SecretBytes, message: &[u8]) -> Result<Vec<u8>, CryptoError> {
-    let (mut mac, mut length) = (vec![0; ffi::EVP_MAX_MD_SIZE as usize], 0);
+    let mut mac = vec![0; ffi::EVP_MAX_MD_SIZE as usize];
+    let mut length = 0;
     // SAFETY: the key and the message are passed with their own lengths, and any MAC fits into the output.
     let result = key.expose(|key| unsafe {
-        let (input, output) = (message.as_ptr(), mac.as_mut_ptr());
+        let input = message.as_ptr();
+        let output = mac.as_mut_ptr();
         ffi::HMAC(
             md(hash),
             key.as_ptr().cast(),

@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn a_wrapped_kek_opens_with_its_key_and_with_no_other() {
-        let (ours, theirs) = (PrivateKey::generate().unwrap(), PrivateKey::generate().unwrap());
+        let ours = PrivateKey::generate().unwrap();
+        let theirs = PrivateKey::generate().unwrap();
         let kek = SecretBytes::random(32).unwrap();
         let with_sha256 = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
         assert!(ours.open(&with_sha256).unwrap().ct_eq(&kek));

@@ -65,7 +65,8 @@ impl KitPrivateKey {
             return Err(CryptoError::Malformed("the kit's name"));
         }
         if shares > SHARES_MAX {
-            let (got, max) = (shares.into(), SHARES_MAX.into());
+            let got = shares.into();
+            let max = SHARES_MAX.into();
             return Err(CryptoError::TooLong { what: "the kit (in shares)", got, max });
         }
         let label = KitLabel { id: self.id, name: name.to_owned(), threshold, shares };
@@ -83,7 +84,8 @@ impl KitPrivateKey {
         let mut distinct = BTreeMap::new();
         for share in shares {
             if share.label != first.label || share.sealed != first.sealed {
-                let (expected, found) = (first.label.to_string(), share.label.to_string());
+                let expected = first.label.to_string();
+                let found = share.label.to_string();
                 return Err(KitError::Mixed { expected, found });
             }
             if let Some(other) = distinct.insert(share.point.x, share)

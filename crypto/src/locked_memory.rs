@@ -54,7 +54,8 @@ impl LockedMemory {
     /// Fails if memory is exhausted or the size exceeds `RLIMIT_MEMLOCK`.
     pub fn new(secrets: usize) -> io::Result<Arc<Self>> {
         let blocks = secrets.max(1);
-        let (protection, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::PRIVATE);
+        let protection = ProtFlags::READ | ProtFlags::WRITE;
+        let flags = MapFlags::PRIVATE;
         // SAFETY: a new anonymous mapping at a kernel-chosen address cannot overlap existing
         // memory.
         let mapped =

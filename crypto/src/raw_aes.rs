@@ -175,7 +175,8 @@ impl Cipher {
         let mut buffer = Zeroizing::new(ciphertext.to_vec());
         let iv =
             || Ok::<_, Unspecified>(DecryptionContext::Iv128(FixedLength::try_from(&self.iv[..])?));
-        let (bytes, none) = (&mut buffer[..], DecryptionContext::None);
+        let bytes = &mut buffer[..];
+        let none = DecryptionContext::None;
         let length = match (self.mode, self.padding) {
             (CipherMode::Cbc, Padding::Pkcs7) => {
                 PaddedBlockDecryptingKey::cbc_pkcs7(aes(key)?)?.decrypt(bytes, iv()?)?.len()
@@ -316,7 +317,8 @@ mod tests {
         ) {
             let mut cipher = Cipher { padding, tag_bytes, ..Cipher::new(mode) };
             cipher.ensure_iv().unwrap();
-            let (key, plaintext) = (vec![7; key_bytes], vec![3; length]);
+            let key = vec![7; key_bytes];
+            let plaintext = vec![3; length];
             let sealed = cipher.encrypt(&secret(&key), &secret(&plaintext));
             prop_assert_eq!(sealed.is_ok(), cipher.check(key_bytes).and(cipher.check_plaintext(length)).is_ok());
             // Arbitrary bytes may fail to decrypt, but must not panic.

@@ -106,7 +106,8 @@ mod tests {
         let secret = SharedSecret::parse(&format!("\u{feff}  {TEXT}\r\n")).unwrap();
         let same = SharedSecret::parse(TEXT).unwrap();
         let other = SharedSecret::parse(&TEXT.replace('a', "b")).unwrap();
-        let (ours, theirs) = ([1; 16], [2; 16]);
+        let ours = [1; 16];
+        let theirs = [2; 16];
         assert_eq!(secret.operator(&ours).public(), same.operator(&ours).public());
         let keys = [
             secret.operator(&ours).public(),

@@ -106,7 +106,8 @@ impl SignedStatement {
         threshold: usize,
     ) -> Result<&[u8], SignedStatementError> {
         if self.label != label {
-            let (expected, found) = (label.to_owned(), self.label.clone());
+            let expected = label.to_owned();
+            let found = self.label.clone();
             return Err(SignedStatementError::Label { expected, found });
         }
         let mut got = 0;
@@ -134,7 +135,8 @@ mod tests {
 
     #[test]
     fn verification_checks_label_signers_and_integrity() {
-        let (one, two) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
+        let one = OperatorKey::generate().unwrap();
+        let two = OperatorKey::generate().unwrap();
         let operators = [one.public(), two.public()];
         let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
         assert!(

@@ -82,8 +82,9 @@ impl StreamHeader {
             .ok()
             .filter(|length| *length <= WRAPPED_MAX)
             .ok_or(StreamError::TooLong("its wrapped data key"))?;
-        let (mut wrapped_key, mut salt, mut original_digest) =
-            (vec![0; length], [0; SALT_LEN], [0; 32]);
+        let mut wrapped_key = vec![0; length];
+        let mut salt = [0; SALT_LEN];
+        let mut original_digest = [0; 32];
         let digest_len = if format == FORMAT_REWRAPPED { original_digest.len() } else { 0 };
         for part in [&mut wrapped_key[..], &mut salt, &mut original_digest[..digest_len]] {
             if read_full(source, part)? < part.len() {
@@ -125,8 +126,8 @@ impl StreamHeader {
     }
 
     fn key(&self, data_key: &SecretBytes) -> LessSafeKey {
-        let (salt, info) =
-            (&self.salt, [&b"strongroom.stream.v1\0"[..], &self.original_header_digest].concat());
+        let salt = &self.salt;
+        let info = [&b"strongroom.stream.v1\0"[..], &self.original_header_digest].concat();
         let mut key = Zeroizing::new([0; 32]);
         data_key
             .expose(|data_key| Hkdf::<Sha256>::new(Some(salt), data_key))
@@ -251,7 +252,8 @@ impl<'a, R: Read> Chunks<'a, R> {
             let next = read_full(self.source, &mut self.ahead)?;
             self.ahead_length = (next > 0).then_some(next);
         }
-        let (counter, last) = (self.counter, self.ahead_length.is_none());
+        let counter = self.counter;
+        let last = self.ahead_length.is_none();
         if !last {
             self.counter =
                 counter.checked_add(1).ok_or(StreamError::TooLong("more than 2^32 chunks"))?;
@@ -327,7 +329,8 @@ mod tests {
     fn header_can_be_rewrapped_repeatedly() {
         let chunk = hex::decode(GOLDEN_CHUNK).unwrap();
         let open = |head: &[u8]| {
-            let (header, mut plaintext) = (StreamHeader::read(&mut &*head)?, Vec::new());
+            let header = StreamHeader::read(&mut &*head)?;
+            let mut plaintext = Vec::new();
             decrypt(&header, &data_key(), &mut &chunk[..], &mut plaintext, |_| {})
                 .map(|_| (header, plaintext))
         };

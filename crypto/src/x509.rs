@@ -102,7 +102,8 @@ pub fn self_signed(
     valid: Range<u64>,
     is_ca: bool,
 ) -> Result<String, CryptoError> {
-    let (signer, public) = (Signer::for_key(key)?, key.public()?);
+    let signer = Signer::for_key(key)?;
+    let public = key.public()?;
     let (from, until) = time(valid.start)
         .zip(time(valid.end))
         .filter(|_| !valid.is_empty())
@@ -208,7 +209,9 @@ fn extension(oid: &[u8], critical: &[u8], value: &[u8]) -> Vec<u8> {
 /// 4.1.2.5).
 fn time(seconds: u64) -> Option<Vec<u8>> {
     let at = ASN1Time::from_timestamp(seconds.try_into().ok()?).ok()?.to_datetime();
-    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
+    let year = at.year();
+    let month = u8::from(at.month());
+    let day = at.day();
     let (hour, minute, second) = at.to_hms();
     let text = format!("{year}{month:02}{day:02}{hour:02}{minute:02}{second:02}Z").into_bytes();
     match year {

@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn a_change_to_any_part_is_detected() {
-        let (key, ciphertext) = (secret(&[7; 32]), sample());
+        let key = secret(&[7; 32]);
+        let ciphertext = sample();
         assert_eq!(ciphertext.metadata, [1, 0, 0, 1, 2]);
         assert_eq!(ciphertext.version(), Some(Version(258)));
         assert!(ciphertext.decrypt(&key, b"aad").unwrap().ct_eq(&secret(b"text")));

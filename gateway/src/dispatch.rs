@@ -320,7 +320,8 @@ impl<N: Node> Dispatcher<N> {
         let mut may_compute =
             is_operation && !matches!(request.credential, crate::Credential::Signed(_));
         loop {
-            let (started_at, mut served_by) = (Instant::now(), target);
+            let started_at = Instant::now();
+            let mut served_by = target;
             let outcome = match target {
                 None => AttemptOutcome::Retry(AttemptError::NoLeader),
                 Some(to)

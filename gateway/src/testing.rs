@@ -382,7 +382,8 @@ impl Forwarder for MockNode {
         Box::pin(async move {
             let fault = self.cluster.faults.lock().unwrap().get(&to).copied();
             let dispatcher = self.cluster.dispatcher(to.0);
-            let (node, payload) = (dispatcher.node(), request.clone());
+            let node = dispatcher.node();
+            let payload = request.clone();
             let serve = async move {
                 if encoding == ForwardFormat::AuditRecords {
                     serve_audit_records(node, self.id, payload).await.expect("valid records")

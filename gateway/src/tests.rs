@@ -80,7 +80,8 @@ async fn credential_and_origin_reach_the_leader() {
     let cluster = MockCluster::new(Some(2));
     for node in [1, 2] {
         assert_eq!(send(&cluster, node, &Change {}).await, Ok(NodeId(2)));
-        let (sent, received) = (request(), cluster.last_context().unwrap());
+        let sent = request();
+        let received = cluster.last_context().unwrap();
         let digest = crypto::sha256(TOKEN.as_bytes());
         assert_eq!(received.credential, pipeline::Credential::Bearer { digest });
         assert_eq!(

@@ -68,7 +68,8 @@ pub(crate) fn start(log: &LogConfig) -> Result<(), LoggingError> {
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
         LogFormat::Text => lines.with_ansi(file.is_none() && io::stderr().is_terminal()).boxed(),
     };
-    let (chosen, writer) = (Mutex::new(log.level.clone()), Mutex::new(Some(guard)));
+    let chosen = Mutex::new(log.level.clone());
+    let writer = Mutex::new(Some(guard));
     if LOGGING.set(Logging { level, chosen, file, writer }).is_ok() {
         tracing_subscriber::registry().with(filter).with(lines).init();
     }
@@ -269,7 +270,8 @@ mod tests {
     #[test]
     fn reopen_switches_away_from_a_rotated_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, rotated) = (dir.path().join("log"), dir.path().join("log.1"));
+        let path = dir.path().join("log");
+        let rotated = dir.path().join("log.1");
         let mut log = LogFile::at(&path).unwrap();
         log.write_all(b"1").unwrap();
         std::fs::rename(&path, &rotated).unwrap();

@@ -192,7 +192,8 @@ fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
     let ends = |der: &CertificateDer<'_>| {
         let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
         let validity = certificate.validity();
-        let (start, end) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+        let start = validity.not_before.timestamp();
+        let end = validity.not_after.timestamp();
         Some((u64::try_from(end).ok()?, end.abs_diff(start)))
     };
     chain.iter().filter_map(ends).min()

@@ -351,7 +351,8 @@ mod tests {
 
     #[test]
     fn the_fingerprint_matches_the_stored_format() {
-        let (lineage, fingerprint) = (Lineage([7; 16]), [1; 32]);
+        let lineage = Lineage([7; 16]);
+        let fingerprint = [1; 32];
         let expected = crypto::digest::sha256_parts(&[&lineage.0, &fingerprint]);
         assert_eq!(salted_fingerprint(lineage, &fingerprint), expected);
     }

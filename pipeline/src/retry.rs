@@ -152,7 +152,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_ends_when_it_is_dropped_or_expires() {
-        let (lock, started) = (Arc::new(RwLock::new(())), Instant::now());
+        let lock = Arc::new(RwLock::new(()));
+        let started = Instant::now();
         drop(RulesLease::new(Arc::clone(&lock).write_owned().await));
         let slow = RulesLease::new(Arc::clone(&lock).write_owned().await);
         assert_eq!(started.elapsed(), Duration::ZERO);
@@ -164,7 +165,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_conflict_has_its_attempt_limit_and_lock_mode() {
         use Conflict::{DenialOverturned, OperationReadSet, StaleInput};
-        let (unlocked, shared, exclusive) = ((true, true), (true, false), (false, false));
+        let unlocked = (true, true);
+        let shared = (true, false);
+        let exclusive = (false, false);
         for (conflict, error, locks_rules, attempts, last, mode) in [
             (None, Error::Forbidden, false, 1, Ok(false), unlocked),
             (None, Error::Superseded, false, 8, Err(NOT_LEADER), exclusive),
@@ -173,7 +176,8 @@ mod tests {
             (Some(DenialOverturned), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
             (Some(StaleInput), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
         ] {
-            let (lock, mut retry) = (RulesLock::default(), ConflictRetry::default());
+            let lock = RulesLock::default();
+            let mut retry = ConflictRetry::default();
             let deadline = Instant::now() + LEASE_DURATION;
             for attempt in 1..=attempts {
                 let mut progress = RequestProgress {

@@ -71,7 +71,8 @@ impl AuditFiles {
             self.holes(last..segment.leaves().end).into_iter().find(|hole| hole.contains(&last));
         let stored_leaf = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
         let batch = self.read_batch(stored_leaf)?;
-        let (mut result, mut tree) = (batch.before.hash_of(local_subtree), batch.before.clone());
+        let mut result = batch.before.hash_of(local_subtree);
+        let mut tree = batch.before.clone();
         for (_, leaf) in batch.leaves().take_while(|(index, _)| *index <= last) {
             tree.push_with_callback(leaf, |completed, hash| {
                 result = result.or((completed == local_subtree).then_some(*hash));

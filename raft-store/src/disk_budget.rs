@@ -104,7 +104,8 @@ impl DiskBudget {
     pub(crate) fn audit_capacity(&self, snapshot_bytes: u64) -> io::Result<AuditCapacity> {
         let (dir, snapshot_reserve) =
             self.audit_disk.as_ref().map_or((&self.dir, snapshot_bytes), |dir| (dir, 0));
-        let (free, total) = (self.space.free_bytes(dir)?, self.space.total_bytes(dir)?);
+        let free = self.space.free_bytes(dir)?;
+        let total = self.space.total_bytes(dir)?;
         Ok(AuditCapacity {
             free: free.saturating_sub(snapshot_reserve),
             total,

@@ -249,7 +249,8 @@ impl Replica {
     /// it cannot vote twice in a term whose vote it lost.
     pub fn lift_fence(&self) -> BoxFuture<'_, io::Result<Option<NodeId>>> {
         Box::pin(async move {
-            let (raft, fence_state) = (&self.0.raft, &self.0.handler.fence_state);
+            let raft = &self.0.raft;
+            let fence_state = &self.0.handler.fence_state;
             let mut overruled = None;
             while let Some(reason) = fence_state.current() {
                 fence_state.overrule(reason.by);

@@ -129,7 +129,8 @@ impl RecoveredReplica {
             let RecoveryClient { peers, addresses, .. } = client.clone();
             // Query the peers on Raft's runtime, because connections stay on the runtime that
             // opened them.
-            let (fence_state, query_client) = (Arc::clone(&handler.fence_state), client.clone());
+            let fence_state = Arc::clone(&handler.fence_state);
+            let query_client = client.clone();
             let compare = async move { recovery::compare(&fence_state, &query_client).await };
             let compared = runtime.handle().spawn(compare).await;
             report.compared_with =
@@ -193,8 +194,8 @@ impl RecoveredReplica {
                 fatal: fatal.clone(),
             };
             runtime.handle().spawn(resync.run().boxed());
-            let (invalid_messages, contact) =
-                (Arc::clone(&handler.invalid_messages), Arc::clone(&handler.contact));
+            let invalid_messages = Arc::clone(&handler.invalid_messages);
+            let contact = Arc::clone(&handler.contact);
             runtime.handle().spawn(
                 invalid_messages.close_term_gaps(raft.clone(), contact, election_time * 3).boxed(),
             );
@@ -327,7 +328,8 @@ async fn start_raft(
     log_store: LogStore,
     machine: StateMachine,
 ) -> Result<Raft, OpenError> {
-    let (node, raft_config) = (config.node.0, Arc::new(raft_config(config)?));
+    let node = config.node.0;
+    let raft_config = Arc::new(raft_config(config)?);
     let starting = async move { Raft::new(node, raft_config, network, log_store, machine).await };
     let started = runtime.handle().spawn(starting).await;
     let started = started.map_err(|error| OpenError::Raft(error.to_string()))?;
@@ -345,7 +347,8 @@ fn publish(report: &RecoveryReport) {
 /// rebuild the state machine. Running out of space midway would leave files that look corrupt.
 fn check_free_space(config: &Config) -> Result<(), OpenError> {
     const RESERVE_DIVISOR: u64 = 32;
-    let (dir, needed) = (config.dir.clone(), config.reserve_bytes / RESERVE_DIVISOR);
+    let dir = config.dir.clone();
+    let needed = config.reserve_bytes / RESERVE_DIVISOR;
     let free = config.space.free_bytes(&dir).map_err(OpenError::io(&dir))?;
     if free < needed { Err(OpenError::StorageFull { dir, free, needed }) } else { Ok(()) }
 }

@@ -45,7 +45,8 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     if let Some(unknown) = names.iter().find(|name| !bugs.contains_key(*name)) {
         return Err(Failure(format!("xtask/bugs.toml has no bug named `{unknown}`")));
     }
-    let (mut scenarios, mut tests) = (Vec::new(), Vec::new());
+    let mut scenarios = Vec::new();
+    let mut tests = Vec::new();
     for (name, bug) in bugs.iter().filter(|(name, _)| names.is_empty() || names.contains(name)) {
         match &bug.detector {
             Detector::Scenario(detector) => scenarios.push((name.as_str(), detector)),

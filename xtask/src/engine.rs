@@ -201,7 +201,8 @@ pub(crate) fn base() -> Outcome<PathBuf> {
     if !base.is_file() {
         println!("Making {} of Debian's packages", base.display());
         fs::create_dir_all(&home)?;
-        let (root, fresh) = (home.join("root"), home.join("fresh.tar"));
+        let root = home.join("root");
+        let fresh = home.join("fresh.tar");
         if root.exists() {
             fs::remove_dir_all(&root)?;
         }

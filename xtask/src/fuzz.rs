@@ -27,7 +27,9 @@ pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
         cargo(&["build", "--workspace", "--example", "engine", "--features", "fuzz/engine"]);
     run(build.env("RUSTC_WORKSPACE_WRAPPER", root().join("chaos-tests/fuzz/instrument.sh")))?;
 
-    let (built, left, failed) = (target_directory()?, Mutex::new(targets.iter()), Mutex::default());
+    let built = target_directory()?;
+    let left = Mutex::new(targets.iter());
+    let failed = Mutex::default();
     let next = || left.lock().expect("nothing panics under it").next();
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
@@ -46,7 +48,8 @@ pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
 
 fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     let home = built.join("fuzz").join(target);
-    let (corpus, log) = (home.join("corpus"), home.join("log"));
+    let corpus = home.join("corpus");
+    let log = home.join("log");
     fs::create_dir_all(&corpus)?;
     println!("{target}: {seconds} s, see {}", log.display());
     let mut engine = program(built.join("debug/examples/engine"), &[]);

@@ -30,7 +30,8 @@ const DEBIAN_PACKAGES: [(&str, &str); 3] = [
 pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
     let home = tools::cache()?.join("tools/kubernetes");
     // This marker file is written last, so that an interrupted installation is repeated.
-    let (installed, wanted) = (home.join("installed"), CONDA_PACKAGES.join(" "));
+    let installed = home.join("installed");
+    let wanted = CONDA_PACKAGES.join(" ");
     if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
         if !on_path("micromamba") {
             return Err(Failure(

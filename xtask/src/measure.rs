@@ -140,7 +140,9 @@ struct RunResult {
 
 /// Runs each of the named measurements, even if an earlier one fails.
 fn run_parts(parts: &[String]) -> Outcome<RunResult> {
-    let (start, mut figures, mut failures) = (Instant::now(), Vec::new(), Vec::new());
+    let start = Instant::now();
+    let mut figures = Vec::new();
+    let mut failures = Vec::new();
     for part in parts {
         match measure(part, &[]) {
             Ok(()) => figures.push((format!("[{part}]({part}.md)"), "passed".to_owned())),

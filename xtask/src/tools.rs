@@ -220,7 +220,8 @@ pub(crate) fn console_modules() -> Outcome<(&'static str, PathBuf)> {
 /// Installs the npm packages from the `package-lock.json` in the folder `scripts` into the cache,
 /// and returns the path of the resulting `node_modules`.
 pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
-    let (home, source) = (cache()?.join("tools").join(name), root().join(scripts));
+    let home = cache()?.join("tools").join(name);
+    let source = root().join(scripts);
     let wanted = fs::read_to_string(source.join("package-lock.json"))?;
     // This marker file is written last, so that an interrupted installation is repeated.
     let installed = home.join("installed");

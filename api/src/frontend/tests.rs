@@ -295,7 +295,8 @@ async fn unauthenticated_bodies_share_a_memory_budget() {
     };
     let mut uploads = tokio::task::JoinSet::new();
     for _ in 0..=UNAUTHENTICATED_BODY_BUDGET / wire::BODY_MAX {
-        let (nodes, request) = (Arc::clone(&nodes), unauthenticated());
+        let nodes = Arc::clone(&nodes);
+        let request = unauthenticated();
         uploads.spawn(async move { nodes.send(1, request).await });
     }
     let response = uploads.join_next().await.unwrap().unwrap();

@@ -40,7 +40,8 @@ pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
     let item_name = (body_schema.name)();
     let mut alternatives = vec![schema_ref(&item_name)];
     if body_schema.batch == Batch::Results {
-        let (results, result) = (format!("{item_name}Results"), format!("{item_name}Result"));
+        let results = format!("{item_name}Results");
+        let result = format!("{item_name}Result");
         alternatives.push(schema_ref(&results));
         schemas.push((
             results,

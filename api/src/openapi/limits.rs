@@ -172,8 +172,8 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
             json!({"minItems": 1, "maxItems": PROFILE_ENTRIES_MAX, "items": {"type": "string", "maxLength": 254}})
         }
         ("Approvers", "group") => {
-            let (issuer, name) =
-                (Name::PATTERN.trim_end_matches('$'), LINE.trim_matches(['^', '*', '$']));
+            let issuer = Name::PATTERN.trim_end_matches('$');
+            let name = LINE.trim_matches(['^', '*', '$']);
             json!({"pattern": format!("{issuer}/{name}{{1,{SUBJECT_NAME_MAX}}}$")})
         }
         ("RegisterCertificate", "roles") => {
@@ -383,7 +383,8 @@ fn list(max_value: usize, item: Value) -> Value {
 /// pattern for a machine, because some fields take only its id.
 fn principal(kinds: &str, machine: &str) -> Value {
     let machine = machine.trim_matches(['^', '$']);
-    let (name, id) = (Name::PATTERN.trim_matches(['^', '$']), ID.trim_matches(['^', '$']));
+    let name = Name::PATTERN.trim_matches(['^', '$']);
+    let id = ID.trim_matches(['^', '$']);
     let subject = format!("{}{{1,{SUBJECT_NAME_MAX}}}", LINE.trim_matches(['^', '*', '$']));
     json!({"pattern": format!("^(token:{id}|machine:{machine}|({kinds}):{name}/{subject})$")})
 }

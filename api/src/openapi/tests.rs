@@ -143,7 +143,8 @@ fn every_route_is_documented() {
 #[test]
 fn references_resolve_and_operation_ids_are_unique() {
     let document = parsed();
-    let (mut references, mut ids) = (Vec::new(), Vec::new());
+    let mut references = Vec::new();
+    let mut ids = Vec::new();
     walk(&document, &mut references, &mut ids);
     assert!(references.len() > 50);
     for reference in references {
@@ -156,7 +157,8 @@ fn references_resolve_and_operation_ids_are_unique() {
 
 #[test]
 fn the_body_of_every_request_is_fuzzed() {
-    let (document, fuzzed) = (parsed(), include_str!("../../../chaos-tests/fuzz/src/requests.rs"));
+    let document = parsed();
+    let fuzzed = include_str!("../../../chaos-tests/fuzz/src/requests.rs");
     let mut references = Vec::new();
     for item in document["paths"].as_object().unwrap().values() {
         for operation in item.as_object().unwrap().values() {

@@ -22,6 +22,7 @@ const LINKS: [(&str, &str); 4] = [
 pub(super) fn render() -> String {
     let links =
         LINKS.map(|(to, label)| format!("<li><a href=\"{to}\">{label}</a></li>\n")).concat();
-    let (about, commands) = (html::paragraphs(ABOUT), html::text(COMMANDS));
+    let about = html::paragraphs(ABOUT);
+    let commands = html::text(COMMANDS);
     page("Strongroom", &format!("{about}<ul>\n{links}</ul>\n<pre>{commands}</pre>\n"))
 }

@@ -49,7 +49,8 @@ pub(super) fn pages() -> impl Iterator<Item = (String, String)> {
 pub(super) fn index() -> String {
     let mut table = "<table>\n<tr><th>Code</th><th>Status</th><th>Title</th></tr>\n".to_owned();
     for Row { code, status, title, .. } in rows() {
-        let (path, title) = (path(code), html::text(title));
+        let path = path(code);
+        let title = html::text(title);
         let code = format!("<a href=\"{path}\"><code>{code}</code></a>");
         let _ = writeln!(table, "<tr><td>{code}</td><td>{status}</td><td>{title}</td></tr>");
     }

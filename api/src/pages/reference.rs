@@ -64,7 +64,8 @@ fn table_of_contents(document: &Value) -> String {
     }
     html += "</ul>\n<h3>All calls</h3>\n<ul>\n";
     for tag in document["tags"].as_array().into_iter().flatten() {
-        let (name, title) = (string_at(tag, "/name"), text(string_at(tag, "/description")));
+        let name = string_at(tag, "/name");
+        let title = text(string_at(tag, "/description"));
         let _ = writeln!(html, "<li><a href=\"#section-{name}\">{title}</a></li>");
     }
     html + "<li><a href=\"#section-schemas\">Schemas</a></li>\n</ul>\n"
@@ -81,7 +82,8 @@ fn operations(document: &Value) -> impl Iterator<Item = (&str, &str, &Value)> {
 
 fn render_operation(path: &str, method: &str, operation: &Value) -> String {
     let id = text(string_at(operation, "/operationId"));
-    let (method, path) = (method.to_uppercase(), text(path));
+    let method = method.to_uppercase();
+    let path = text(path);
     let summary = text(string_at(operation, "/summary"));
     let mut html = format!(
         "<details id=\"{id}\"><summary><code>{method} {path}</code> {summary}</summary>\n{}",
@@ -111,7 +113,8 @@ fn render_operation(path: &str, method: &str, operation: &Value) -> String {
 }
 
 fn body(heading: &str, (media_type, content): (&str, &Value)) -> String {
-    let (kind, media_type) = (kind(&content["schema"]), text(media_type));
+    let kind = kind(&content["schema"]);
+    let media_type = text(media_type);
     let mut html = format!("<p>{heading}: {kind} (<code>{media_type}</code>)</p>\n");
     if let Some(example) = content.get("example") {
         let example = serde_json::to_string_pretty(example).unwrap_or_default();
@@ -152,8 +155,10 @@ fn table(first: &str, second: &str, rows: &str) -> String {
 }
 
 fn row(name: &str, second: &str, schema: &Value, description: &str) -> String {
-    let (name, second) = (text(name), text(second));
-    let (kind, description) = (kind(schema), super::html::line(description));
+    let name = text(name);
+    let second = text(second);
+    let kind = kind(schema);
+    let description = super::html::line(description);
     format!(
         "<tr><td><code>{name}</code></td><td>{second}</td><td>{kind}</td><td>{description}</td></tr>\n"
     )

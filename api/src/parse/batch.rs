@@ -59,7 +59,8 @@ impl<U> BatchItems<U> {
                 "`batch` has {has} items: it must have 1 to {BATCH_MAX}"
             )));
         }
-        let (mut items, mut rejected) = (Vec::with_capacity(batch.len()), VecDeque::new());
+        let mut items = Vec::with_capacity(batch.len());
+        let mut rejected = VecDeque::new();
         for (index, item) in batch.into_iter().enumerate() {
             let item = item.map_err(ApiError::from);
             match item.and_then(|item| convert(item, &format!("batch[{index}]."))) {

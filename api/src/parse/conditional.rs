@@ -211,11 +211,9 @@ mod tests {
 
     #[test]
     fn if_none_match_applies_only_to_changes_with_a_revision() {
-        let (change, create, encrypt) = (
-            patch("/v1/keys/{name}", Action::UpdateKey, "X"),
-            post("/v1/keys", Action::CreateKey, "X"),
-            post("/v1/keys/{name}/encrypt", Action::Encrypt, "X"),
-        );
+        let change = patch("/v1/keys/{name}", Action::UpdateKey, "X");
+        let create = post("/v1/keys", Action::CreateKey, "X");
+        let encrypt = post("/v1/keys/{name}/encrypt", Action::Encrypt, "X");
         let any = headers(&IF_NONE_MATCH, &["*"]);
         let none = Precondition::default;
         assert_eq!(for_change(&any, &change).unwrap(), Precondition::never());

@@ -18,7 +18,8 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         tags,
         warnings,
     } = details;
-    let (life, length) = (&key.lifecycle, |span: model_types::Span| wire::Span(span.0));
+    let life = &key.lifecycle;
+    let length = |span: model_types::Span| wire::Span(span.0);
     let transition = |it: Transition| wire::Transition {
         state: key_state(it.state),
         at: time(it.at),

@@ -56,7 +56,8 @@ where
     fn add_handler(self, route: Route, handler: Handler<N>) -> Self {
         let metered = Arc::new(MeteredRoute::from(route.clone()));
         self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
-            let (metered, handler) = (metered.clone(), handler.clone());
+            let metered = metered.clone();
+            let handler = handler.clone();
             // Boxed here, because axum moves the future several times before it boxes it.
             Box::pin(async move { frontend.serve(&metered, &handler, request).await })
         })
@@ -75,7 +76,8 @@ where
         let handler: Handler<N, StreamedReply> =
             Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call)));
         self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
-            let (metered, handler) = (metered.clone(), handler.clone());
+            let metered = metered.clone();
+            let handler = handler.clone();
             async move { frontend.stream(&metered, &handler, request).await }
         })
     }
@@ -93,7 +95,8 @@ where
         let handler: Handler<N, OriginalRequest> =
             Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call)));
         self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
-            let (metered, handler) = (metered.clone(), handler.clone());
+            let metered = metered.clone();
+            let handler = handler.clone();
             async move { frontend.replay(&metered, &handler, request).await }
         })
     }
@@ -102,7 +105,8 @@ where
     pub(crate) fn page(mut self, Page { path, pattern, html }: Page) -> Self {
         let metrics = Arc::new(RouteMetrics::new(pattern, &Method::GET, StatusCode::OK));
         let serve = move |State(frontend): State<RestFrontend<N>>, request: HeaderMap| {
-            let (metrics, html) = (metrics.clone(), Bytes::clone(&html));
+            let metrics = metrics.clone();
+            let html = Bytes::clone(&html);
             async move { frontend.page(&metrics, &request, html) }
         };
         self.router = self.router.route(&path, on(MethodFilter::GET, serve));

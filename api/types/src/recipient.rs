@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn a_request_without_a_recipient_equals_the_plain_one() {
-        let (ciphertext, aad) = (Bytes64(vec![1]), Bytes64(vec![2]));
+        let ciphertext = Bytes64(vec![1]);
+        let aad = Bytes64(vec![2]);
         let plain = crate::Decrypt {
             ciphertext: ciphertext.clone(),
             aad: aad.clone(),

@@ -144,7 +144,8 @@ impl BenchCluster {
     }
 
     async fn put_permit(&self, number: usize, network: &str, aad: AadCondition) {
-        let (id, team) = (&self.ids[number], number % TEAMS);
+        let id = &self.ids[number];
+        let team = number % TEAMS;
         let on_aad = match aad {
             AadCondition::Any => String::new(),
             AadCondition::TeamPrefix => {
@@ -192,9 +193,11 @@ impl BenchCluster {
     /// Builds the encrypt workload, with one principal per connection. If the policy checks the
     /// AAD, every request has a different one.
     fn load(&self, aad: AadCondition) -> Workload {
-        let (tokens, count) = (self.tokens.clone(), self.tokens.len());
+        let tokens = self.tokens.clone();
+        let count = self.tokens.len();
         let request = move |connection: usize, name: &str| {
-            let (token, team) = (&tokens[connection % count], connection % count % TEAMS);
+            let token = &tokens[connection % count];
+            let team = connection % count % TEAMS;
             Request::json(token, &path(&format!("k{team}")), &body(&format!("t{team}/{name}")))
         };
         match aad {
@@ -226,8 +229,8 @@ async fn auth_timing_difference(mut side: BenchCluster) -> f64 {
         side.cluster.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
     side.cluster.await_caught_up().await;
-    let (leader, unauthenticated) =
-        (side.cluster.leader().await, target(&side.cluster).unauthenticated());
+    let leader = side.cluster.leader().await;
+    let unauthenticated = target(&side.cluster).unauthenticated();
     let at_leader =
         timing_difference_on("leader", &unauthenticated.only(leader), &side.tokens[0]).await;
     let follower = unauthenticated.only((leader + 1) % side.cluster.nodes.len());

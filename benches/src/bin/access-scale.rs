@@ -25,7 +25,8 @@ const PAGE: usize = 200;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let (principals, keys) = (env_or("SCALE_PRINCIPALS", 60), env_or("SCALE_KEYS", 90));
+    let principals = env_or("SCALE_PRINCIPALS", 60);
+    let keys = env_or("SCALE_KEYS", 90);
     assert!(keys >= principals, "each principal uses a key of its own");
     let mut cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
@@ -195,7 +196,8 @@ async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
 /// Counts the entries on all pages of a list, because a page can be short although more follow.
 async fn list_length(client: &Client, path: &str, field: &str) -> usize {
     let first_page = Request::get(path).query("page_size", PAGE);
-    let (mut request, mut length) = (first_page.clone(), 0);
+    let mut request = first_page.clone();
+    let mut length = 0;
     loop {
         let page = client.call::<Value>(request).await.expect("the list can be read").value;
         length += page[field].as_array().expect("a page has an array").len();

@@ -26,7 +26,8 @@ async fn main() -> ExitCode {
 /// connections.
 async fn measure_dead_webhook_cost() -> ThresholdResult {
     // Start two fresh clusters, so that the webhooks are the only difference.
-    let (with, without) = (start().await, start().await);
+    let with = start().await;
+    let without = start().await;
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let refusing = tokio::net::TcpSocket::new_v4().expect("a socket");
     refusing.bind(([127, 0, 0, 1], 0).into()).expect("a port");
@@ -35,12 +36,14 @@ async fn measure_dead_webhook_cost() -> ThresholdResult {
         let sink = json!({"kind": "webhook", "options": {"url": url, "secret": "s"}});
         let _: Value = target(&with).post_json("/v1/audit/sinks", &sink).await;
     }
-    let (targets, mut measured) = ([target(&with), target(&without)], [Vec::new(), Vec::new()]);
+    let targets = [target(&with), target(&without)];
+    let mut measured = [Vec::new(), Vec::new()];
     let rounds = env_or("BENCH_OUTAGE_SECONDS", 1);
     for round in 0..rounds {
         eprintln!("round {} of {rounds}", round + 1);
         for side in [round % 2, 1 - round % 2] {
-            let (target, second) = (&targets[side], Duration::from_secs(1));
+            let target = &targets[side];
+            let second = Duration::from_secs(1);
             measured[side]
                 .push(target.drive(&encrypt(target), Pacing::Closed, CONNECTIONS, second).await);
         }
@@ -56,9 +59,10 @@ async fn measure_dead_webhook_cost() -> ThresholdResult {
 
 async fn flood() -> ThresholdResult {
     let cluster = start().await;
-    let (unauthenticated, seconds) =
-        (target(&cluster).unauthenticated(), env_or("BENCH_FLOOD_SECONDS", 2));
-    let (load, duration) = (encrypt(&unauthenticated), Duration::from_secs(seconds));
+    let unauthenticated = target(&cluster).unauthenticated();
+    let seconds = env_or("BENCH_FLOOD_SECONDS", 2);
+    let load = encrypt(&unauthenticated);
+    let duration = Duration::from_secs(seconds);
     let round = unauthenticated.drive(&load, Pacing::Open(20_000), CONNECTIONS, duration).await;
     let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
     let mut leaves =

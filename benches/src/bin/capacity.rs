@@ -53,14 +53,16 @@ impl RoleCosts {
 async fn main() -> ExitCode {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    let (at_leader, mut at_followers) = (target(&cluster).only(leader), target(&cluster));
+    let at_leader = target(&cluster).only(leader);
+    let mut at_followers = target(&cluster);
     at_followers.addresses.remove(leader);
     let bytes = Bytes64(vec![7; 64]);
     let operations = [
         ("encrypt", "aes-256-gcm", json!({"plaintext": bytes}), 0.5, "encrypt: at most 0.5"),
         ("sign", "rsa-2048", json!({"message": bytes}), 0.1, "sign: at most 0.1"),
     ];
-    let (rounds, mut thresholds) = (env_or("BENCH_ROUNDS", 1), Vec::new());
+    let rounds = env_or("BENCH_ROUNDS", 1);
+    let mut thresholds = Vec::new();
     for (operation, algorithm, body, ratio_max, threshold) in operations {
         let mut key = json!({"name": operation, "algorithm": algorithm});
         if operation == "sign" {
@@ -88,7 +90,8 @@ async fn measure(
     target: &LoadTarget,
     load: &Workload,
 ) -> RoundResult {
-    let (client, others) = (cluster.client(), SettingsPatch::default());
+    let client = cluster.client();
+    let others = SettingsPatch::default();
     client.update_settings_with(&others, serve_on.into()).await.expect("the setting is changed");
     cluster.await_caught_up().await;
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));

@@ -24,7 +24,8 @@ const LIVE_PAGES: [(&str, u64); 3] = [("/ui/", 10), ("/ui/audit?live=on", 2), ("
 #[tokio::main]
 async fn main() -> ExitCode {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (target, keys) = (target(&cluster), env_or("CONSOLE_KEYS", 100));
+    let target = target(&cluster);
+    let keys = env_or("CONSOLE_KEYS", 100);
     let encrypt = |target: &LoadTarget, key: &str| {
         Workload::same(
             target,
@@ -38,7 +39,8 @@ async fn main() -> ExitCode {
     let new_token = async |name: &str| -> CreatedToken {
         target.post_json("/v1/tokens", &json!({"name": name, "roles": ["user"]})).await
     };
-    let (idle, busy) = (new_token("idle").await, new_token("busy").await);
+    let idle = new_token("idle").await;
+    let busy = new_token("busy").await;
     let mut application = target.clone();
     application.token.clone_from(&busy.token);
     let load = encrypt(&application, "busy");
@@ -86,8 +88,8 @@ async fn main() -> ExitCode {
     let report_seconds = time_reports(&cluster).await;
     println!("FIGURE evidence report: s = {}", report_seconds.format(1));
 
-    let (duration, mut measured) =
-        (Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5)), [Vec::new(), Vec::new()]);
+    let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
+    let mut measured = [Vec::new(), Vec::new()];
     for round in 0..env_or("BENCH_ROUNDS", 1) {
         for side in [round % 2, 1 - round % 2] {
             let tabs =
@@ -135,7 +137,8 @@ async fn repeat(
     count: u64,
     workload: impl Fn(usize) -> Workload,
 ) -> u64 {
-    let (mut sent, duration) = (0, Duration::from_millis((count / 50).clamp(100, 5000)));
+    let mut sent = 0;
+    let duration = Duration::from_millis((count / 50).clamp(100, 5000));
     for round in 0.. {
         if sent >= count {
             break;

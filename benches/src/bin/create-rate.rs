@@ -42,12 +42,14 @@ const ETCD_SYNCS: &[&str] = &[
 #[tokio::main]
 async fn main() {
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
-    let (rounds, connections) = (env_or("BENCH_ROUNDS", 1), env_or("BENCH_CONNECTIONS", 64));
+    let rounds = env_or("BENCH_ROUNDS", 1);
+    let connections = env_or("BENCH_CONNECTIONS", 64);
     let bytes = env_or("BENCH_BYTES", 512);
 
     let hsm = Hsm::from_environment();
     let options = ClusterOptions { nodes: 3, hsm, ..ClusterOptions::default() };
-    let (ours, etcd) = (DevCluster::start(&options).await, EtcdCluster::start().await);
+    let ours = DevCluster::start(&options).await;
+    let etcd = EtcdCluster::start().await;
     let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("etcd has a leader"));
     let device = |folder| fs::metadata(folder).expect("the path exists").dev();
     assert_eq!(
@@ -56,7 +58,8 @@ async fn main() {
         "both clusters must use the same disk"
     );
 
-    let (our_target, etcd_target) = (cluster::target(&ours), etcd.target());
+    let our_target = cluster::target(&ours);
+    let etcd_target = etcd.target();
     let creating = |target: LoadTarget| {
         let load_target = target.clone();
         (
@@ -102,7 +105,8 @@ async fn main() {
         let rounds = results.iter().filter(|(subject, _)| subject.starts_with(kind));
         rounds.flat_map(|(_, rounds)| rounds).map(|round| round.completed).sum::<u64>()
     };
-    let (keys, puts) = (completed("create"), completed("etcd put"));
+    let keys = completed("create");
+    let puts = completed("etcd put");
     verify_created_keys(&ours, leader, keys).await;
     assert_eq!(etcd.count().await, puts, "etcd's key count differs from the acknowledged puts");
 

@@ -78,7 +78,8 @@ async fn connect(identity: &Identity, addresses: &[String]) -> Vec<Client> {
 }
 
 async fn get_rate(clients: &mut [Client]) -> f64 {
-    let (start, duration) = (Instant::now(), Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5)));
+    let start = Instant::now();
+    let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
     let counts = join_all(clients.iter_mut().map(async |Client { connection, id }| {
         let mut count = 0.0;
         while start.elapsed() < duration {
@@ -111,8 +112,8 @@ async fn create_objects(clients: &mut [Client], objects: usize) {
 async fn time_locates(clients: &mut [Client], objects: usize) -> Spread {
     let mut times = Vec::new();
     for step in 0..LOCATES {
-        let (start, operation) =
-            (Instant::now(), requests::locate([name(step * objects / LOCATES)]));
+        let start = Instant::now();
+        let operation = requests::locate([name(step * objects / LOCATES)]);
         let found = call(&mut clients[step % CONNECTIONS].connection, operation).await;
         times.push(start.elapsed().as_secs_f64() * 1e3);
         assert_eq!(found.all(tag::UNIQUE_IDENTIFIER).count(), 1);

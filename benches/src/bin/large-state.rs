@@ -196,7 +196,8 @@ async fn commit_concurrently(
     let finished = Arc::new(AtomicU64::new(0));
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
-        let (node, command) = (Arc::clone(node), Arc::clone(&command));
+        let node = Arc::clone(node);
+        let command = Arc::clone(&command);
         let finished = Arc::clone(&finished);
         writers.spawn(async move {
             for number in (writer..count).step_by(usize::try_from(WRITERS).expect("the count fits in usize")) {
@@ -206,7 +207,8 @@ async fn commit_concurrently(
                     let (resident, _) = resident_mib();
                     let disk = disk_usage(&node.dir) >> 20;
                     let status = node.replica.status();
-                    let (live, snapshot) = (status.state_bytes >> 20, status.snapshot_index);
+                    let live = status.state_bytes >> 20;
+                    let snapshot = status.snapshot_index;
                     let seconds = started_at.elapsed().as_secs_f64();
                     println!(
                         "{label}: {finished} of {count} after {seconds:.1} s, {resident} MiB resident, \
@@ -328,7 +330,8 @@ async fn load(
         tokio::select! {
             _ = &mut end => break,
             due = ticks.tick() => {
-                let (node, numbers) = (Arc::clone(node), Arc::clone(numbers));
+                let node = Arc::clone(node);
+                let numbers = Arc::clone(numbers);
                 creates.spawn(async move {
                     // Name the new key after the counter value. The counter starts above the
                     // numbers of the preloaded keys, so the name is unused.

@@ -52,8 +52,8 @@ async fn main() -> ExitCode {
             (&aws, Workload::Same(request))
         }
     };
-    let (duration, rounds) =
-        (Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2)), env_or("BENCH_ROUNDS", 1_usize));
+    let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
+    let rounds = env_or("BENCH_ROUNDS", 1_usize);
     let mut measured = [(); 4].map(|()| Vec::new());
     for round in 0..rounds {
         // Rotate the order, so that drift affects all sides alike.

@@ -31,7 +31,8 @@ const ROTATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main]
 async fn main() {
-    let (keys, rounds) = (env_or("REWRAP_KEYS", 2_000), env_or("REWRAP_ROUNDS", 1));
+    let keys = env_or("REWRAP_KEYS", 2_000);
+    let rounds = env_or("REWRAP_ROUNDS", 1);
     if let Some((phase, token)) = BenchToken::from_args() {
         match phase.as_str() {
             "prepare" => prepare(&token).await,
@@ -48,7 +49,8 @@ async fn main() {
         cluster.client().update_settings(&unlimited).await.expect("the limit is off");
         let node_files = NodeFiles::create(&cluster.folder().join("raw"), "raw", kind);
         run_phase(&node_files, "prepare");
-        let (mut raw_rates, mut ours) = (Vec::new(), Vec::new());
+        let mut raw_rates = Vec::new();
+        let mut ours = Vec::new();
         for round in 1..=rounds {
             raw_rates.push(run_rate_phase(&node_files, "raw"));
             ours.push(rotate(&cluster).await);
@@ -77,7 +79,8 @@ async fn create(cluster: &DevCluster, keys: usize) {
     for _ in 0..32 {
         // Use a client that sends no idempotency keys, because the server allows each principal
         // only 10,000 per day and this loop may send more requests.
-        let (client, next) = (cluster.direct(0), Arc::clone(&next));
+        let client = cluster.direct(0);
+        let next = Arc::clone(&next);
         callers.spawn(async move {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
@@ -139,7 +142,8 @@ async fn prepare(token: &BenchToken) {
     for kek in [OLD_KEK, NEW_KEK] {
         put_kek(&slot, kek).await;
     }
-    let (key, aad) = (SecretBytes::from_zeroizing(vec![9; 32].into()), vec![7; 120]);
+    let key = SecretBytes::from_zeroizing(vec![9; 32].into());
+    let aad = vec![7; 120];
     let sealed = slot.wrap(OLD_KEK, key, aad.clone()).await.expect("the key is wrapped");
     slot.close().await;
     token.save("blob", &WrappedBlob { sealed: sealed.to_bytes(), aad });
@@ -149,7 +153,8 @@ async fn prepare(token: &BenchToken) {
 async fn measure_raw(token: &BenchToken, keys: usize) -> f64 {
     let blob: WrappedBlob = token.load("blob");
     let Some(bare) = token.log_in(WORKERS) else { return embedded_rate(token, blob, keys).await };
-    let (old, new) = (bare.kek(OLD_KEK), bare.kek(NEW_KEK));
+    let old = bare.kek(OLD_KEK);
+    let new = bare.kek(NEW_KEK);
     let numbers: Vec<u64> = (0..keys as u64).collect();
     bare.rate(&numbers, |session, number| {
         let key = open(session, old, &blob);
@@ -166,10 +171,13 @@ async fn embedded_rate(
     let sealed = GcmCiphertext::from_bytes(32, &sealed).expect("a blob");
     let blobs = vec![RewrapRequest { sealed, aad: aad.clone(), new_aad: aad }; KEYS_PER_CALL];
     let calls = keys.div_ceil(KEYS_PER_CALL);
-    let (started_at, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
+    let started_at = Instant::now();
+    let next = Arc::new(AtomicUsize::new(0));
     let mut tasks = JoinSet::new();
     for _ in 0..CONCURRENT_CALLS {
-        let (slot, blobs, next) = (slot.clone(), blobs.clone(), Arc::clone(&next));
+        let slot = slot.clone();
+        let blobs = blobs.clone();
+        let next = Arc::clone(&next);
         tasks.spawn(async move {
             while next.fetch_add(1, Ordering::Relaxed) < calls {
                 slot.rewrap(OLD_KEK, NEW_KEK, blobs.clone()).await.expect("the token works");

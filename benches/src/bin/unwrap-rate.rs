@@ -40,7 +40,9 @@ async fn main() {
     let folder = tempfile::tempdir().expect("a folder");
     let node_files = NodeFiles::create(folder.path(), "raw", Hsm::SoftHsm);
     run_phase(&node_files, "prepare");
-    let (mut raw_rates, mut ours, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+    let mut raw_rates = Vec::new();
+    let mut ours = Vec::new();
+    let mut ratios = Vec::new();
     for round in 1..=env_or("UNWRAP_ROUNDS", 1) {
         let raw = run_rate_phase(&node_files, "raw");
         let service_rate = run_rate_phase(&node_files, "key-service");
@@ -88,7 +90,8 @@ async fn prepare(token: &BenchToken, keys: u64) {
         made_by: NodeId(1),
         made_at: Time(0),
     };
-    let (mut wrapped_keys, mut blobs) = (Vec::new(), Vec::new());
+    let mut wrapped_keys = Vec::new();
+    let mut blobs = Vec::new();
     for key in 0..usize::try_from(keys).expect("the count fits in usize") {
         let secret = SecretBytes::random(32).expect("randomness");
         let material =
@@ -121,7 +124,9 @@ async fn measure_unwrap(token: &BenchToken, workers: usize) {
     let started_at = Instant::now();
     let mut callers = JoinSet::new();
     for _ in 0..CALLERS {
-        let (slot, wrapped, next) = (slot.clone(), Arc::clone(&wrapped), Arc::clone(&next));
+        let slot = slot.clone();
+        let wrapped = Arc::clone(&wrapped);
+        let next = Arc::clone(&next);
         callers.spawn(async move {
             loop {
                 let key = next.fetch_add(1, Ordering::Relaxed);

@@ -103,7 +103,8 @@ pub(crate) fn client_chain(bytes: &[u8]) -> bool {
     let _ = identity::check_root(&original[0]);
     let malleated = identity::malleated_certificate(&original[0]);
     let with_leaf = |leaf| [&[leaf], &original[1..]].concat();
-    let (malleated, re_signed) = (malleated.map(with_leaf), re_sign(&original[0]).map(with_leaf));
+    let malleated = malleated.map(with_leaf);
+    let re_signed = re_sign(&original[0]).map(with_leaf);
 
     let sources = SubjectSource::ALL.iter().map(|source| (*source, None));
     let accepted =

@@ -50,7 +50,8 @@ pub(crate) fn import_blob(bytes: &[u8]) -> bool {
         others.into_iter().chain(Key::import(Algorithm::Rsa2048, &rsa)).collect()
     });
     let [key, scheme, blob @ ..] = bytes else { return false };
-    let (key, scheme) = (usize::from(*key), usize::from(*scheme));
+    let key = usize::from(*key);
+    let scheme = usize::from(*scheme);
     let (Some(key), Some(scheme)) = (KEYS.get(key), Scheme::ALL.get(scheme)) else { return false };
     let decrypted = key.unwrap(*scheme, b"", blob).or_else(|_| seal::open(key, b"", blob));
     decrypted.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok()

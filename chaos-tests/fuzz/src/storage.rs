@@ -18,7 +18,8 @@ const SLOT_USED: usize = 128;
 /// Parses the input as a Raft snapshot file. Backups use the same format.
 pub(crate) fn snapshot(bytes: &[u8]) -> bool {
     const FOOTER: u8 = 3;
-    let (mut file, mut at) = (bytes.to_vec(), 8);
+    let mut file = bytes.to_vec();
+    let mut at = 8;
     while let Some(length) = length_at(&file, at + 1)
         && at + 9 + length <= file.len()
     {
@@ -39,7 +40,8 @@ pub(crate) fn snapshot(bytes: &[u8]) -> bool {
 /// the log's metadata file (the tail marker), and the rest its first segment file.
 pub(crate) fn log_record(bytes: &[u8]) -> bool {
     let Some((slot, segment)) = bytes.split_at_checked(SLOT_USED) else { return false };
-    let (mut slot, mut segment) = (slot.to_vec(), segment.to_vec());
+    let mut slot = slot.to_vec();
+    let mut segment = segment.to_vec();
     slot.resize(SLOT_BYTES, 0);
     segment.resize(SEGMENT_BYTES, 0);
     let opens_unchanged = opens(&slot, &segment);
@@ -49,7 +51,8 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
         let checksum = crc32c(header);
         header[12..16].copy_from_slice(&checksum.to_le_bytes());
     }
-    let (salt, mut at) = (segment[48..56].to_vec(), 128);
+    let salt = segment[48..56].to_vec();
+    let mut at = 128;
     while let Some(length) = length_at(&segment, at)
         && let Some(record) = segment.get_mut(at..at + (40 + length).next_multiple_of(8))
         && record[8] != 0
@@ -65,7 +68,8 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
 /// Returns whether a write-ahead log with these file contents can be opened. If so, asserts that
 /// every Raft entry that it claims to hold can be read.
 fn opens(slot: &[u8], segment: &[u8]) -> bool {
-    let (files, dir) = (FaultFiles::new(), Path::new("/log"));
+    let files = FaultFiles::new();
+    let dir = Path::new("/log");
     files.create_dir_all(dir).expect("the in-memory directory is created");
     files.put(&dir.join("tail"), slot.repeat(2));
     files.put(&dir.join("segment-0000000001.wal"), segment.to_vec());

@@ -40,7 +40,8 @@ fn mutated_seeds_do_not_panic() {
         let mut random = Random(17);
         let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
         let changed = seeds.iter().cycle().take(MUTATIONS).map(|seed| {
-            let (mut bytes, at) = (seed.clone(), below(seed.len()));
+            let mut bytes = seed.clone();
+            let at = below(seed.len());
             match below(4) {
                 0 => bytes.truncate(at),
                 1 => bytes[at] ^= 1 << below(8),

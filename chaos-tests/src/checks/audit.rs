@@ -57,7 +57,8 @@ type Receipt<'a> = (u64, &'a Operation);
 
 /// Returns the receipts in log order, and the violations that they show by themselves.
 fn sorted_receipts(history: &History) -> (Vec<Receipt<'_>>, Vec<Violation>) {
-    let (mut receipts, mut violations) = (Vec::new(), Vec::new());
+    let mut receipts = Vec::new();
+    let mut violations = Vec::new();
     for operation in &history.0 {
         // A describe has no receipt, because the server audits it after it responds.
         let needs_receipt =

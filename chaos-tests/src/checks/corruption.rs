@@ -38,7 +38,8 @@ pub fn check(corruptions: &[CorruptionRecord], others: &[CheckResult]) -> CheckR
             Some(Violation { message, ..later.clone() })
         })
         .collect();
-    let (total, detected) = (corruptions.len(), corruptions.len() - undetected.len());
+    let total = corruptions.len();
+    let detected = corruptions.len() - undetected.len();
     let summary = format!("nodes detected {detected} of {total} corruptions");
     let doubt = if evidence.clone().any(|result| result.verdict > Verdict::Passed) {
         Some("but the checks of the data did not pass")

@@ -13,7 +13,9 @@ use crate::units::count;
 pub fn check(history: &History) -> CheckResult {
     let mut violations: Vec<_> = lost_revocations(uses_of_revoked_access(history)).collect();
     violations.extend(lost_access(history));
-    let (mut keys, mut changes, mut unread) = (0, 0, 0);
+    let mut keys = 0;
+    let mut changes = 0;
+    let mut unread = 0;
     for (key, operations) in history.by_key() {
         let acknowledged =
             operations.iter().filter(|it| it.outcome.is_ok() && !it.action.is_read()).count();

@@ -56,8 +56,8 @@ impl TrackedObject {
 pub fn check(objects: &[TrackedObject]) -> CheckResult {
     let violations: Vec<_> =
         objects.iter().filter_map(|it| it.violation.clone()).map(Violation::from).collect();
-    let (total, unread) =
-        (count(objects.len()), objects.iter().filter(|it| !it.was_read_back).count());
+    let total = count(objects.len());
+    let unread = objects.iter().filter(|it| !it.was_read_back).count();
     if violations.is_empty() && objects.is_empty() {
         return CheckResult::inconclusive(Check::Kmip, "no registration was acknowledged".into());
     }
@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn each_get_must_agree_with_what_was_acknowledged() {
-        let (same, other) = (Some(&[1][..]), Some(&[2][..]));
+        let same = Some(&[1][..]);
+        let other = Some(&[2][..]);
         let cases = [
             (NotRequested, [same, same], Passed),
             (NotRequested, [other, same], Verdict::Violation),

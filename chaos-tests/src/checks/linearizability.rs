@@ -65,7 +65,8 @@ fn check_within(history: &History, budget_bytes: usize) -> CheckResult {
     let operations = keys.iter().flat_map(|(key, _)| key);
     let has_evidence = operations.clone().any(|it| !it.outcome.is_failure());
     let summary = format!("{} operations on {} keys", count(operations.count()), count(keys.len()));
-    let (mut violations, mut undecided) = (Vec::new(), 0);
+    let mut violations = Vec::new();
+    let mut undecided = 0;
     for (_, verdict) in keys {
         match verdict.into_inner() {
             Some(KeyVerdict::Linearizable) => {}

@@ -23,7 +23,8 @@ pub fn check(history: &History, changes: &[PlannedChange]) -> CheckResult {
             "no planned change ran without other faults".into(),
         );
     }
-    let (mut requests, mut violations) = (0, Vec::new());
+    let mut requests = 0;
+    let mut violations = Vec::new();
     for operation in &history.0 {
         let Operation { called, returned, action, outcome, attempts, .. } = operation;
         let mut overlapping = changes

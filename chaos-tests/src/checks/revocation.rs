@@ -23,7 +23,8 @@ pub fn check(history: &History) -> CheckResult {
     if of_keys.is_empty() && of_access.is_empty() {
         return CheckResult::inconclusive(Check::Revocation, "no use followed a revocation".into());
     }
-    let (keys, access) = (count(of_keys.len()), count(of_access.len()));
+    let keys = count(of_keys.len());
+    let access = count(of_access.len());
     let summary = format!("{keys} uses of revoked keys, {access} with revoked access");
     let violations = of_keys.iter().chain(&of_access).filter_map(RevokedUse::violation).collect();
     CheckResult::new(Check::Revocation, summary, violations)

@@ -81,7 +81,8 @@ impl Canaries {
 
     /// Returns a function that searches one direction of one connection, chunk by chunk.
     pub fn stream_scanner(&self) -> impl FnMut(&[u8]) + Send + 'static + use<> {
-        let (canaries, mut scanner) = (self.clone(), Scanner::new(&self.secrets()));
+        let canaries = self.clone();
+        let mut scanner = Scanner::new(&self.secrets());
         move |chunk| {
             for secret in scanner.feed(chunk) {
                 canaries.record_leak(secret, "the traffic between nodes");
@@ -128,7 +129,8 @@ impl Canaries {
             Err(error) => self.record_gap(format!("the backup failed: {error}")),
         }
         let scans = folders.iter().map(|folder| {
-            let (canaries, folder) = (self.clone(), folder.to_path_buf());
+            let canaries = self.clone();
+            let folder = folder.to_path_buf();
             tokio::task::spawn_blocking(move || canaries.scan(&folder))
         });
         if let Err(error) = futures_util::future::try_join_all(scans).await {
@@ -141,7 +143,8 @@ impl Canaries {
     fn search(&self, mut source: impl Read, location: &str) -> io::Result<bool> {
         let mut patterns = self.secrets();
         patterns.push((CONTROL.into(), self.description.clone().into_bytes()));
-        let (mut scanner, mut chunk) = (Scanner::new(&patterns), vec![0; CHUNK_BYTES]);
+        let mut scanner = Scanner::new(&patterns);
+        let mut chunk = vec![0; CHUNK_BYTES];
         let mut has_control = false;
         while let length @ 1.. = source.read(&mut chunk)? {
             for name in scanner.feed(&chunk[..length]) {

@@ -37,7 +37,8 @@ fn write_events(out: &mut impl Write, operations: &[Operation]) -> io::Result<()
     let mut process_count = 0;
     for (index, (time, event, number)) in events.into_iter().enumerate() {
         let operation = &operations[number];
-        let (idle, process) = (idle.entry(operation.client).or_default(), &mut processes[number]);
+        let idle = idle.entry(operation.client).or_default();
+        let process = &mut processes[number];
         let outcome = (event == Event::Completion).then_some(&operation.outcome);
         match outcome {
             None => {

@@ -119,7 +119,8 @@ impl Encoding {
 
     /// Reads up to and including the next line feed. Returns no bytes at the end of the file.
     fn read_line(self, file: impl BufRead) -> io::Result<Vec<u8>> {
-        let (mut file, mut line) = (file.take(LINE_BYTES_MAX), Vec::new());
+        let mut file = file.take(LINE_BYTES_MAX);
+        let mut line = Vec::new();
         while file.read_until(b'\n', &mut line)? > 0 {
             let Self::Utf16(unit) = self else { break };
             // The byte is only half of a code unit, which may be another character.

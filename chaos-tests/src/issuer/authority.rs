@@ -43,7 +43,8 @@ pub struct ClientCertificate {
 impl Authority {
     /// Creates a root CA with a fresh key. Two CAs with the same name are unrelated.
     pub fn new(name: &str) -> Self {
-        let (params, key) = (authority(name), KeyPair::generate().expect("a key"));
+        let params = authority(name);
+        let key = KeyPair::generate().expect("a key");
         let root_pem = params.self_signed(&key).expect("signed").pem();
         Self { root_pem, issuer: Issuer::new(params, key), intermediates: Vec::new() }
     }
@@ -51,7 +52,8 @@ impl Authority {
     /// Creates an intermediate CA signed by this CA.
     #[must_use]
     pub fn intermediate(&self, name: &str) -> Self {
-        let (params, key) = (authority(name), KeyPair::generate().expect("a key"));
+        let params = authority(name);
+        let key = KeyPair::generate().expect("a key");
         let mut intermediates = vec![params.signed_by(&key, &self.issuer).expect("signed")];
         intermediates.extend(self.intermediates.iter().cloned());
         Self { root_pem: self.root_pem.clone(), issuer: Issuer::new(params, key), intermediates }

@@ -151,7 +151,8 @@ fn acceptor(authority: &Authority) -> TlsAcceptor {
 async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, state: Arc<Mutex<State>>) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
-        let (tls, state) = (tls.clone(), Arc::clone(&state));
+        let tls = tls.clone();
+        let state = Arc::clone(&state);
         connections.spawn(async move {
             match tls {
                 Some(tls) => exchange(tls.accept(stream).await?, &state).await,
@@ -198,7 +199,8 @@ async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<Rece
     let mut line = String::new();
     stream.read_line(&mut line).await?;
     let path = line.split(' ').nth(1).ok_or(io::ErrorKind::InvalidData)?.to_owned();
-    let (mut length, mut bearer) = (0, None);
+    let mut length = 0;
+    let mut bearer = None;
     loop {
         line.clear();
         stream.read_line(&mut line).await?;

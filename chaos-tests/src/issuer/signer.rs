@@ -90,7 +90,8 @@ impl Signer {
     /// Signs a JWT with this key's algorithm, ignoring the `alg` in `header`.
     pub fn sign(&self, header: &Value, claims: &Value) -> String {
         let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
-        let (message, random) = (signed.as_bytes(), SystemRandom::new());
+        let message = signed.as_bytes();
+        let random = SystemRandom::new();
         let signature = match &self.key {
             Key::Es256(key) => encoded(key.sign(&random, message).expect("signed")),
             Key::EdDsa(key) => encoded(key.sign(message)),

@@ -80,9 +80,11 @@ impl ServiceEndpoint {
 
 impl ServiceWorkload {
     pub fn start(endpoint: &ServiceEndpoint, callers: u32, seed: u64) -> Self {
-        let (shared, stop) = (Arc::new(Shared::default()), Arc::new(AtomicBool::new(false)));
+        let shared = Arc::new(Shared::default());
+        let stop = Arc::new(AtomicBool::new(false));
         let tasks = (0..callers).map(|number| {
-            let (shared, stop) = (Arc::clone(&shared), Arc::clone(&stop));
+            let shared = Arc::clone(&shared);
+            let stop = Arc::clone(&stop);
             let random = Random::new(seed ^ (u64::from(number) << 40));
             let mut caller = Caller {
                 number,
@@ -142,12 +144,16 @@ impl ServiceWorkload {
     /// Returns how many keys and ciphertexts were acknowledged, and how many of them are no longer
     /// usable.
     pub async fn lost(&self) -> (usize, usize) {
-        let (keys, values) = (lock(&self.shared.keys).clone(), lock(&self.shared.values).clone());
+        let keys = lock(&self.shared.keys).clone();
+        let values = lock(&self.shared.values).clone();
         let acknowledged = keys.len() + values.len();
-        let (keys, values) = (Arc::new(keys), Arc::new(values));
+        let keys = Arc::new(keys);
+        let values = Arc::new(values);
         let mut readers = JoinSet::new();
         for first in 0..READERS {
-            let (client, keys, values) = (self.endpoint.client(), keys.clone(), values.clone());
+            let client = self.endpoint.client();
+            let keys = keys.clone();
+            let values = values.clone();
             readers.spawn(async move {
                 let mut lost = 0;
                 for key in keys.iter().skip(first).step_by(READERS) {
@@ -217,7 +223,8 @@ impl Request {
                 };
                 let encrypted = client.encrypt(key, &body).await?;
                 let (version, Bytes64(ciphertext)) = (encrypted.version, encrypted.ciphertext);
-                let (key, plaintext) = (key.clone(), plaintext.clone());
+                let key = key.clone();
+                let plaintext = plaintext.clone();
                 lock(&shared.values).push(EncryptedValue { key, version, plaintext, ciphertext });
                 Ok(ObservedResponse::Used { version })
             }
@@ -243,7 +250,8 @@ struct Caller {
 
 impl Caller {
     fn next(&mut self) -> Request {
-        let (keys, values) = (lock(&self.shared.keys), lock(&self.shared.values));
+        let keys = lock(&self.shared.keys);
+        let values = lock(&self.shared.values);
         let roll = self.random.within(0..100);
         if roll < 10 || keys.is_empty() {
             self.keys_created += 1;
@@ -278,7 +286,8 @@ impl Caller {
             sleep(RETRY_DELAY).await;
             result = request.send(&client, shared).await;
             if let Err(second) = &result {
-                let (at, description) = (shared.recorder.now() / 1_000_000, request.action());
+                let at = shared.recorder.now() / 1_000_000;
+                let description = request.action();
                 let key = request.key();
                 let description =
                     format!("{at} ms: {description:?} of {key}: {first}; then: {second}");

@@ -58,8 +58,9 @@ fn lane(report: &Report, node: usize, zone: Option<&String>, axis: TimeAxis) -> 
 
 /// Names a fault inside its bar if there is room, or else in the free space up to `limit`.
 fn label(fault: &FaultRecord, limit: Nanos, axis: TimeAxis) -> Markup {
-    let (bar, beside, both) =
-        (fault.started..fault.ended, fault.ended..limit, fault.started..limit);
+    let bar = fault.started..fault.ended;
+    let beside = fault.ended..limit;
+    let both = fault.started..limit;
     let fits = |(text, period): &(&String, &Range<Nanos>)| {
         float((text.chars().count() + 1) * CHARACTER_WIDTH_PX) <= axis.pixels(period)
     };

@@ -11,7 +11,8 @@ impl fmt::Display for Report {
         let id_width = self.checks.iter().map(|it| it.id.id().len()).max().unwrap_or(0);
         let width = self.checks.iter().map(|it| it.verdict.as_str().len()).max().unwrap_or(0);
         for check in &self.checks {
-            let (id, verdict) = (check.id.id(), check.verdict.as_str());
+            let id = check.id.id();
+            let verdict = check.verdict.as_str();
             writeln!(f, "  {id:id_width$}  {verdict:width$}  {}", printable(&check.summary))?;
         }
         for check in &self.checks {
@@ -47,13 +48,15 @@ impl fmt::Display for Report {
 
 fn write_first_violation(f: &mut fmt::Formatter<'_>, check: &CheckResult) -> fmt::Result {
     let Some(violation) = check.violations.first() else { return Ok(()) };
-    let (id, title) = (check.id.id(), check.id.title());
+    let id = check.id.id();
+    let title = check.id.title();
     writeln!(f, "\n{id} ({title}), violation 1 of {}:", count(check.violation_count))?;
     for line in violation.message.lines() {
         writeln!(f, "  {}", printable(line))?;
     }
     for (number, operation) in (1..).zip(&violation.operations) {
-        let (action, outcome) = (operation.action, &operation.outcome);
+        let action = operation.action;
+        let outcome = &operation.outcome;
         let text = format!("{action}: {outcome} ({})", labels::context(operation));
         let mark = if number == violation.operations.len() { "  <- wrong" } else { "" };
         writeln!(f, "    {}  {}{mark}", labels::call_and_return(operation), printable(&text))?;

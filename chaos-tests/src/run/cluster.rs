@@ -62,14 +62,16 @@ impl Cluster {
     /// Creates the cluster with `strongroom dev`, and restarts its nodes with fault injection.
     /// The traffic between the nodes is searched for `canaries`, which a benchmark omits.
     pub async fn start(options: &RunOptions, canaries: Option<Canaries>) -> Result<Self, RunError> {
-        let (folder, ports) = (TempDir::with_prefix("strongroom-chaos-")?, Ports::reserve());
+        let folder = TempDir::with_prefix("strongroom-chaos-")?;
+        let ports = Ports::reserve();
         let libraries = [
             PeerProxy::build_library(folder.path())?,
             BadDisk::build_library(folder.path())?,
             tools::build(include_str!("../tools/clock.c"), "clock.so", folder.path())?,
         ];
         let preload = std::env::join_paths(libraries).map_err(std::io::Error::other)?;
-        let (shape, faults) = (&options.scenario.cluster, options.scenario.faults());
+        let shape = &options.scenario.cluster;
+        let faults = options.scenario.faults();
         let observed = canaries.clone();
         let new_observer = move || -> StreamObserver {
             match &observed {
@@ -227,7 +229,8 @@ impl Cluster {
             Ok(status) => status,
             Err(error) => return Some(format!("the cluster status is unavailable: {error}")),
         };
-        let (count, tolerated) = (self.shape.voters(), status.survives.nodes as usize);
+        let count = self.shape.voters();
+        let tolerated = status.survives.nodes as usize;
         if tolerated < (count - 1) / 2 {
             return Some(format!("the {count} nodes tolerate only {tolerated} failures"));
         }

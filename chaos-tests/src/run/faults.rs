@@ -134,7 +134,8 @@ impl<'a> Injection<'a> {
             None => outer.targets.extend(self.targets),
         }
         for fault in &self.scheduled.fault.during {
-            let (duration, seed) = (fault.duration.pick(&mut self.random), self.random.next_u64());
+            let duration = fault.duration.pick(&mut self.random);
+            let seed = self.random.next_u64();
             let nested = ScheduledFault { fault: fault.clone(), duration, seed, ..*self.scheduled };
             if let Err(error) = run_fault(self.run, &nested, &outer).await {
                 self.run.stop_early(format!("{}: {error}", fault.kind.description()));

@@ -19,7 +19,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 impl RunState {
     /// Removes the node from the cluster, without stopping it.
     pub(super) async fn remove_member(&self, node: usize) -> Result<(), RunError> {
-        let (client, name) = (&self.cluster.client, &self.cluster.nodes[node].name);
+        let client = &self.cluster.client;
+        let name = &self.cluster.nodes[node].name;
         let poller = Poller::new(CHANGE_TIMEOUT);
         loop {
             let result = match client.cluster().await {

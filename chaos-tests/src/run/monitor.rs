@@ -44,7 +44,8 @@ pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
 
 /// Sets `serve_on` as soon as the cluster supports it, which may be only after an upgrade.
 async fn serve_on_any_node(run: Arc<RunState>) {
-    let (client, others) = (&run.cluster.client, SettingsPatch::default());
+    let client = &run.cluster.client;
+    let others = SettingsPatch::default();
     while client.update_settings_with(&others, ServeOn::Any.into()).await.is_err() {
         sleep(SECOND).await;
     }
@@ -142,7 +143,8 @@ async fn show_progress(run: Arc<RunState>) {
         sleep(SECOND).await;
         let counts = run.recorder.counts();
         let leader = run.leader().map_or("none", |node| &run.cluster.nodes[node].name);
-        let (total, failed) = (units::count(counts.total), units::count(counts.failed));
+        let total = units::count(counts.total);
+        let failed = units::count(counts.failed);
         let status = format!("{total} operations, {failed} failed, leader {leader}");
         // Without a terminal there is no progress bar.
         if run.progress.is_hidden() && second % 10 == 0 {

@@ -69,7 +69,8 @@ pub(super) async fn run(run: Arc<RunState>, faults: Vec<ScheduledFault>, is_only
 async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), RunError> {
     let healthy = run.stop.run_until_cancelled(run.cluster.await_healthy(super::RECOVERY_TIMEOUT));
     let Some(()) = healthy.await.transpose()? else { return Ok(()) };
-    let (kind, is_simple) = (scheduled.fault.kind, scheduled.fault.during.is_empty());
+    let kind = scheduled.fault.kind;
+    let is_simple = scheduled.fault.during.is_empty();
     let stops_nodes = matches!(kind, FaultKind::Restart {} | FaultKind::Upgrade {});
     // Only a cluster of three or more nodes keeps its quorum while one node is stopped.
     let is_planned = is_simple
@@ -98,7 +99,8 @@ pub(super) fn run_fault<'a>(
     outer: &'a OuterFaults,
 ) -> Pin<Box<dyn Future<Output = Result<FaultRecord, RunError>> + Send + 'a>> {
     Box::pin(async move {
-        let (kind, now) = (scheduled.fault.kind, run.recorder.now());
+        let kind = scheduled.fault.kind;
+        let now = run.recorder.now();
         let mut record = FaultRecord {
             kind: kind.name().to_owned(),
             category: kind.category(),
@@ -131,7 +133,8 @@ async fn claim_targets<'a>(
     scheduled: &ScheduledFault,
     outer_targets: &[usize],
 ) -> Result<(FaultNodes, Claim<'a>), RunError> {
-    let (fault, poller) = (&scheduled.fault, Poller::new(START_TIMEOUT));
+    let fault = &scheduled.fault;
+    let poller = Poller::new(START_TIMEOUT);
     // A nested fault skips the queue, because the faults in the queue may be waiting for the
     // resources of its outer fault.
     let queues =

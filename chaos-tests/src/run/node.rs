@@ -46,8 +46,8 @@ impl ManagedNode {
     /// Takes over a stopped node, which has a `server.log`. The node logs to `log_folder`.
     pub(super) fn new(node: NodeDescription, binary: &Path, log_folder: &Path) -> io::Result<Self> {
         let folder = node.config.parent().expect("a configuration file has a folder");
-        let (clock_file, log) =
-            (folder.join("clock-offset"), log_folder.join(format!("{}.log", node.name)));
+        let clock_file = folder.join("clock-offset");
+        let log = log_folder.join(format!("{}.log", node.name));
         fs::write(&clock_file, 0_i32.to_ne_bytes())?;
         fs::copy(folder.join("server.log"), &log)?;
         Ok(Self {
@@ -119,7 +119,8 @@ impl ManagedNode {
 
     /// Returns what the node has logged since its log had the length `offset`.
     pub(super) fn log_since(&self, offset: u64) -> io::Result<String> {
-        let (mut file, mut bytes) = (File::open(&self.log)?, Vec::new());
+        let mut file = File::open(&self.log)?;
+        let mut bytes = Vec::new();
         file.seek(SeekFrom::Start(offset))?;
         file.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())

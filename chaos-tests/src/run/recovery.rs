@@ -44,7 +44,8 @@ async fn await_recovery(run: &RunState, caller: &Caller) -> Result<(), RunError>
 
 /// Polls the idle cluster until all nodes report a state digest for the same, newest log index.
 pub(super) async fn collect_final_digests(run: &RunState) {
-    let (poller, mut last_index) = (Poller::new(RECOVERY_TIMEOUT / 2), None);
+    let poller = Poller::new(RECOVERY_TIMEOUT / 2);
+    let mut last_index = None;
     while poller.retry("").await.is_ok() {
         let Ok(status) = run.cluster.client.cluster().await else { continue };
         let target = *last_index.get_or_insert(status.commit_index);

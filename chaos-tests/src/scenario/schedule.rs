@@ -32,7 +32,8 @@ pub fn schedule(scenario: &Scenario, seed: u64) -> Vec<Vec<ScheduledFault>> {
 
 fn schedule_nemesis(nemesis: &Nemesis, limit: Option<Duration>, seed: u64) -> Vec<ScheduledFault> {
     let mut random = Random::new(seed);
-    let (mut scheduled, mut end) = (Vec::new(), Duration::ZERO);
+    let mut scheduled = Vec::new();
+    let mut end = Duration::ZERO;
     loop {
         let mut faults = nemesis.faults.clone();
         if nemesis.shuffle {
@@ -40,7 +41,8 @@ fn schedule_nemesis(nemesis: &Nemesis, limit: Option<Duration>, seed: u64) -> Ve
         }
         for fault in faults {
             let gap = nemesis.gap.pick(&mut random).max(GAP_MIN);
-            let (start, duration) = (end + gap, fault.duration.pick(&mut random));
+            let start = end + gap;
+            let duration = fault.duration.pick(&mut random);
             end = start + duration;
             if limit.is_some_and(|limit| start >= limit) {
                 return scheduled;

@@ -93,7 +93,9 @@ impl Caller {
     }
 
     fn with_client(client: &Client, number: u32, recorder: Arc<Recorder>, seed: u64) -> Self {
-        let (nodes, vault_nodes, aws_nodes) = (per_node(client), Vec::new(), Vec::new());
+        let nodes = per_node(client);
+        let vault_nodes = Vec::new();
+        let aws_nodes = Vec::new();
         let random = Random::new(seed ^ (u64::from(number) << 40));
         Self { number, nodes, vault_nodes, aws_nodes, recorder, marks_final_reads: false, random }
     }
@@ -147,7 +149,8 @@ impl Caller {
         command: &Command,
         credential: &Credential,
     ) -> Completion {
-        let (called, action) = (self.recorder.now(), command.action());
+        let called = self.recorder.now();
+        let action = command.action();
         let idempotency_key =
             (!action.is_read()).then(|| format!("chaos-{}-{called}", self.number));
         let idempotency_key = idempotency_key.as_deref();

@@ -86,10 +86,8 @@ impl Credentials {
     pub(super) async fn for_write(&self) -> Credential {
         let writes = self.writes.fetch_add(1, Ordering::Relaxed);
         if writes.is_multiple_of(WRITES_PER_TOKEN) {
-            let (name, roles) = (
-                format!("writer-{writes}"),
-                [TokenRole::Admin, TokenRole::Officer, TokenRole::User],
-            );
+            let name = format!("writer-{writes}");
+            let roles = [TokenRole::Admin, TokenRole::Officer, TokenRole::User];
             if let Some(created) = rest::create_token(&self.client, &name, &roles).await {
                 *lock(&self.writer) = Credential::Administrator(created.token);
             }

@@ -41,8 +41,8 @@ pub(super) async fn run(
         let principals = reader.share_of(&principals);
         async move {
             for principal in principals {
-                let (node, credential) =
-                    (reader.caller.any_node(), Credential::Principal(Arc::clone(principal)));
+                let node = reader.caller.any_node();
+                let credential = Credential::Principal(Arc::clone(principal));
                 reader.send(node, reader.permitted_use.get()?, &credential).await?;
             }
             Some(())
@@ -82,7 +82,8 @@ impl FinalReader<'_> {
             self.change(key, Action::Enable).await?;
         }
         for value in &key.values {
-            let (node, decrypt) = (self.caller.any_node(), Command::Decrypt(value.clone()));
+            let node = self.caller.any_node();
+            let decrypt = Command::Decrypt(value.clone());
             // Decrypting before enabling the version shows whether a disabled one stayed disabled.
             let mut outcome = self.send(node, &decrypt, &Credential::Initial).await?;
             if matches!(&outcome, Outcome::Refused(code) if code == "wrong_state") {
@@ -97,8 +98,8 @@ impl FinalReader<'_> {
     }
 
     async fn change(&mut self, key: &TrackedKey, action: Action) -> Option<Outcome> {
-        let (node, credential) =
-            (self.caller.any_node(), self.workload.credentials.for_write().await);
+        let node = self.caller.any_node();
+        let credential = self.workload.credentials.for_write().await;
         self.send(node, &Command::manage(&key.name, action), &credential).await
     }
 

@@ -177,7 +177,8 @@ mod tests {
     /// Returns each key's number of successes and of unknown outcomes. From round `outage` on, no
     /// write gets a response.
     fn simulate(seed: u64, outage: u32) -> Vec<(u32, u32)> {
-        let (mut pool, mut random) = (KeyPool::new(&WorkloadOptions::default()), Random::new(seed));
+        let mut pool = KeyPool::new(&WorkloadOptions::default());
+        let mut random = Random::new(seed);
         let mut counts = BTreeMap::<String, (u32, u32)>::new();
         for round in 0..1_000 {
             let pending: Vec<_> = (0..CLIENTS).filter_map(|_| pool.assign(&mut random)).collect();

@@ -44,10 +44,12 @@ impl KmipLoad {
     pub fn start(identity: &Identity, addresses: &[String], seed: u64) -> Self {
         let stop = CancellationToken::new();
         let start_client = |node| {
-            let (identity, addresses) = (identity.clone(), addresses.to_vec());
+            let identity = identity.clone();
+            let addresses = addresses.to_vec();
             let mut client =
                 KmipClient { identity, addresses, node, connection: None, objects: Vec::new() };
-            let (stop, mut random) = (stop.clone(), Random::new(seed.wrapping_add(node as u64)));
+            let stop = stop.clone();
+            let mut random = Random::new(seed.wrapping_add(node as u64));
             tokio::spawn(async move {
                 while stop.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
                     client.step(&mut random).await;
@@ -135,8 +137,8 @@ impl KmipClient {
 
     /// Makes one attempt. Returns no responses if the connection fails.
     async fn send(&mut self, operations: Vec<Operation>) -> Vec<Response> {
-        let (open, address) =
-            (self.connection.take(), &self.addresses[self.node % self.addresses.len()]);
+        let open = self.connection.take();
+        let address = &self.addresses[self.node % self.addresses.len()];
         let attempt = async {
             let mut connection = match open {
                 Some(connection) => connection,

@@ -129,8 +129,9 @@ impl MixedWorkload {
         for (node, clients) in self.follow_up_clients.iter().enumerate() {
             let idle = clients.iter().find_map(|client| Arc::clone(client).try_lock_owned().ok());
             let Some(mut caller) = idle else { continue };
-            let (workload, assignment, credential) =
-                (Arc::clone(self), assignment.clone(), credential.clone());
+            let workload = Arc::clone(self);
+            let assignment = assignment.clone();
+            let credential = credential.clone();
             self.follow_ups.spawn(async move {
                 let reply =
                     caller.send_with_retries(node, &assignment.command, &credential).await.reply;

@@ -23,7 +23,8 @@ pub(super) async fn send(
     credential: &Credential,
     idempotency_key: Option<&str>,
 ) -> Reply {
-    let (mut receipt, mut replayed) = (None, false);
+    let mut receipt = None;
+    let mut replayed = false;
     let exchange = async {
         let node = credential.apply_to(node)?;
         let repeat = idempotency_key.map_or(Repeat::Never, |key| Repeat::WithKey(key.to_owned()));

@@ -34,7 +34,9 @@ pub(super) async fn retry<F: Future<Output = Reply>>(
     mut attempt: impl FnMut(usize) -> F,
 ) -> Completion {
     let deadline = Instant::now() + DEADLINE;
-    let (mut node, mut attempts, mut backoff) = (first_node, 0, INITIAL_BACKOFF);
+    let mut node = first_node;
+    let mut attempts = 0;
+    let mut backoff = INITIAL_BACKOFF;
     let mut may_apply = false;
     loop {
         let mut reply = attempt(node).await;
@@ -69,7 +71,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_success_settles_a_write_that_got_no_response() {
-        let (ok, unknown) = (Outcome::Ok(ObservedResponse::Done), Outcome::Unknown);
+        let ok = Outcome::Ok(ObservedResponse::Done);
+        let unknown = Outcome::Unknown;
         let [no_leader, rejected] =
             ["no_leader", "wrong_state"].map(|code| Outcome::Refused(code.into()));
         for (action, by_node, expected, error) in [

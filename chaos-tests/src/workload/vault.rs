@@ -25,7 +25,8 @@ const CODES: [(&str, Code); 9] = [
 
 /// Returns the path and the body of a command, if Vault's API is used for it.
 pub(super) fn request(command: &Command) -> Option<(String, Json)> {
-    let (key, aad) = (command.key(), command.aad());
+    let key = command.key();
+    let aad = command.aad();
     match command {
         // With this `type`, encrypting does not create a missing key.
         Command::Encrypt { seed, len, .. } => Some((
@@ -57,7 +58,8 @@ pub(super) async fn send(
 
 fn interpret(command: &Command, response: &Response) -> Reply {
     let body: Json = serde_json::from_slice(&response.body).unwrap_or_default();
-    let (receipt, text) = (response.head().leaf, body["errors"][0].as_str().unwrap_or_default());
+    let receipt = response.head().leaf;
+    let text = body["errors"][0].as_str().unwrap_or_default();
     let code = match response.status.as_u16() {
         200 => return Reply { receipt, ..success(command, &body["data"]) },
         504 => return Reply { is_retryable: true, ..Outcome::Unknown.into() },

@@ -46,7 +46,8 @@ impl Team {
 }
 
 pub(crate) fn signed_token(cluster: &DevCluster, options: &str) -> TestCaller {
-    let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
+    let config = cluster.nodes[0].config.display();
+    let key = cluster.operator_key.display();
     let printed = run_cli(
         cluster,
         &format!("recover-access --config {config} --operator-key {key}{options}"),

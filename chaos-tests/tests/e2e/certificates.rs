@@ -110,8 +110,8 @@ async fn a_revocation_survives_a_restore_and_is_served_without_tls() {
     let after = fetch_list(&cluster.client()).await.unwrap();
     assert!(after.contains(&serial) && list_number(&after) > list_number(&before));
     let get = |path: &str| {
-        let (mut stream, mut response) =
-            (std::net::TcpStream::connect(address).unwrap(), Vec::new());
+        let mut stream = std::net::TcpStream::connect(address).unwrap();
+        let mut response = Vec::new();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: crl\r\n\r\n").unwrap();
         stream.read_to_end(&mut response).unwrap();
         response

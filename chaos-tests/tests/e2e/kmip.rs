@@ -39,8 +39,8 @@ impl TestClient {
     async fn connect(cluster: &DevCluster, node: usize, registered: Value) -> Self {
         let [ca, certificate, key] =
             ["ca", "certificate", "private_key"].map(|it| text(&registered[it]));
-        let (identity, address) =
-            (Identity::from_pem(ca, certificate, key).unwrap(), &cluster.nodes[node].kmip_address);
+        let identity = Identity::from_pem(ca, certificate, key).unwrap();
+        let address = &cluster.nodes[node].kmip_address;
         Self { connection: identity.connect(address.as_ref().unwrap()).await.unwrap(), registered }
     }
 

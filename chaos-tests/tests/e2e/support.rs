@@ -138,12 +138,15 @@ pub(crate) async fn count_lost_of(
     let mut readers = JoinSet::new();
     for number in 0..16 {
         let caller = load.caller(cluster, 2000 + number);
-        let (keys, values, work) = (Arc::clone(&keys), Arc::clone(&values), Arc::clone(&work));
+        let keys = Arc::clone(&keys);
+        let values = Arc::clone(&values);
+        let work = Arc::clone(&work);
         readers.spawn(async move {
             let mut lost = 0;
             loop {
                 let item = work.fetch_add(1, Ordering::Relaxed);
-                let (node, item) = (item % nodes, item / nodes);
+                let node = item % nodes;
+                let item = item / nodes;
                 let mut attempts = 0;
                 let outcome = loop {
                     let outcome = if let Some(key) = keys.get(item) {

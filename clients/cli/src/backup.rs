@@ -139,7 +139,8 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     };
     spinner.finish_and_clear();
     let mut download = download?;
-    let (node, index) = (crate::admin::node::responder(download.head()), download.head().index);
+    let node = crate::admin::node::responder(download.head());
+    let index = download.head().index;
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();
     transfer(target, bar, move |target, bar| {
@@ -242,7 +243,8 @@ async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Resu
     if let Ok(operators) = client.operators().await {
         let signed =
             |key: &&OperatorKey| operators.operators.iter().any(|it| it.0 == key.public().0);
-        let (signed, needed) = (keys.iter().filter(signed).count(), operators.threshold);
+        let signed = keys.iter().filter(signed).count();
+        let needed = operators.threshold;
         if signed < needed as usize {
             notice(format!(
                 "warning: {signed} of the operators signed, and a restore needs {needed}: repeat --operator-key, or \

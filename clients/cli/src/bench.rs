@@ -102,7 +102,8 @@ pub(crate) async fn run(bench: Bench, global: &GlobalOptions) -> Result<(), CliE
     crate::warn_if_unoptimized();
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let threads = bench.threads.map_or(cores, NonZeroUsize::get);
-    let (options, shared) = (bench.clone(), global.clone());
+    let options = bench.clone();
+    let shared = global.clone();
     // Run the benchmark on its own Tokio runtime: the caller's may be single-threaded, and its
     // other work would distort the results.
     let worker = tokio::task::spawn_blocking(move || {
@@ -177,7 +178,9 @@ async fn measure(
         .map(|(index, client)| {
             // Connections start at different nodes and stay with the node that answers.
             let client = client.starting_at(index);
-            let (load, tickets, rate) = (load.clone(), tickets.clone(), bench.rate);
+            let load = load.clone();
+            let tickets = tickets.clone();
+            let rate = bench.rate;
             tokio::spawn(async move {
                 let schedule = Schedule { start, tickets, rate };
                 work(&client, &load, index, &schedule, measured..end).await
@@ -356,7 +359,8 @@ mod tests {
             tickets: Arc::new(AtomicU64::new(0)),
             rate: NonZeroU64::new(10),
         };
-        let (start, second) = (schedule.start, Duration::from_secs(1));
+        let start = schedule.start;
+        let second = Duration::from_secs(1);
         let end = start + 2 * second;
         schedule.next(end).await;
         assert!(schedule.next(end).await >= Some(start + second / 10));

@@ -35,7 +35,8 @@ pub struct Options {
 
 impl Options {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
-        let (client, mut all) = (global.client()?, Inventory::default());
+        let client = global.client()?;
+        let mut all = Inventory::default();
         let progress = indicatif::ProgressBar::no_length();
         loop {
             let query = [

@@ -144,13 +144,15 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
 
 impl Create {
     async fn run(self, client: &Client) -> Result<CreatedKit, CliError> {
-        let (keys, client) = (operator_keys(&self.operator_keys)?, &self.reason.add_to(client));
+        let keys = operator_keys(&self.operator_keys)?;
+        let client = &self.reason.add_to(client);
         match (self.public_key, self.out) {
             (Some(file), _) => {
                 let public = public_key(&file)?;
                 let mut id = KitId([0; 16]);
                 crypto::random(&mut id.0).map_err(CliError::local)?;
-                let (lineage, name) = (lineage(client).await?, self.name);
+                let lineage = lineage(client).await?;
+                let name = self.name;
                 let kit = KitStatement { lineage, id, name, public, threshold: 1, shares: 1 };
                 let kit = pin(client, &keys, &kit).await?;
                 wait_for_escrow(client, &kit).await?;
@@ -233,8 +235,11 @@ pub async fn create_kit(
         if restored.public() != kit.public() {
             return Err(CliError::local("the share files do not restore the kit"));
         }
-        let (id, public, name) = (KitId(kit.id()), kit.public().to_vec(), name.clone());
-        let (threshold, shares) = (u16::from(*threshold), u16::from(*shares));
+        let id = KitId(kit.id());
+        let public = kit.public().to_vec();
+        let name = name.clone();
+        let threshold = u16::from(*threshold);
+        let shares = u16::from(*shares);
         let statement = KitStatement { lineage, id, name, public, threshold, shares };
         pin(client, operators, &statement).await
     };

@@ -36,7 +36,8 @@ pub struct Sign {
 
 impl Sign {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let (keys, mut signed) = (kit::operator_keys(&self.operator_keys)?, read(&self.file)?);
+        let keys = kit::operator_keys(&self.operator_keys)?;
+        let mut signed = read(&self.file)?;
         let (description, question) = describe(&signed).ok_or_else(|| {
             CliError::in_file(
                 &self.file,

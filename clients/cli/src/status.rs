@@ -77,7 +77,8 @@ pub(crate) async fn run(
         None if local_node.is_some() => StatusView::Unavailable(nodes::unreachable(&nodes)),
         None => return Err(nodes::unreachable(&nodes).into()),
     };
-    let (check, loss) = (view.check(), view.quorum_report());
+    let check = view.check();
+    let loss = view.quorum_report();
     // Decide whether to fetch the access-control warnings. A 403 for the cluster status still
     // proves that the caller is authenticated, and may be an admin who should see them. `--check`
     // skips them because it runs unattended.

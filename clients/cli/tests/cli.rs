@@ -69,7 +69,8 @@ impl MockNode {
         let task = tokio::spawn(async move {
             loop {
                 let (tcp, _) = listener.accept().await.unwrap();
-                let (acceptor, record) = (acceptor.clone(), record.clone());
+                let acceptor = acceptor.clone();
+                let record = record.clone();
                 tokio::spawn(async move {
                     let Ok(tls) = acceptor.accept(tcp).await else { return };
                     let service =
@@ -150,7 +151,8 @@ async fn handle_request(
             wrapped.extend_from_slice(&bytes("aad"));
             wrapped.push(0);
             wrapped.extend_from_slice(&[5; 32]);
-            let (plaintext, ciphertext) = (Bytes64(vec![5; 32]), Bytes64(wrapped));
+            let plaintext = Bytes64(vec![5; 32]);
+            let ciphertext = Bytes64(wrapped);
             (
                 200,
                 json!({"plaintext": plaintext, "ciphertext": ciphertext, "key": "a", "version": 1}),
@@ -197,7 +199,9 @@ async fn file_round_trips_and_tampering_leaves_no_output() {
     let plain: Vec<u8> = (0..300_000_u32).map(|i| (i % 251) as u8).collect();
     fs::write(node.path("plain"), &plain).unwrap();
     let path = |name: &str| node.path(name).to_str().unwrap().to_owned();
-    let (from, sealed, to) = (path("plain"), path("sealed"), path("back"));
+    let from = path("plain");
+    let sealed = path("sealed");
+    let to = path("back");
     assert_exit_code(
         node.run(&["encrypt", "-k", "a", "--aad", "x", &from, "--out", &sealed]).await,
         0,
@@ -227,14 +231,17 @@ async fn file_round_trips_and_tampering_leaves_no_output() {
 async fn truncated_backup_leaves_no_file() {
     let node = MockNode::start().await;
     let path = |name: &str| node.path(name).to_str().unwrap().to_owned();
-    let (one, two, file) = (path("one"), path("two"), path("backup"));
+    let one = path("one");
+    let two = path("two");
+    let file = path("backup");
     let mut recipients = Vec::new();
     for identity in [&one, &two] {
         assert_exit_code(node.run(&["backup", "keygen", "--out", identity]).await, 0);
         let identities = Identities::parse(&fs::read_to_string(identity).unwrap()).unwrap();
         recipients.push(identities.recipients()[0].to_string());
     }
-    let (first, second) = (recipients[0].as_str(), recipients[1].as_str());
+    let first = recipients[0].as_str();
+    let second = recipients[1].as_str();
     assert_exit_code(node.run(&["backup", "-r", first, "-r", second, "--out", &file]).await, 3);
     let names = || files(node.directory.path()).into_keys().collect::<Vec<_>>();
     assert_eq!(names(), ["ca.pem", "one", "two"]);

@@ -53,7 +53,8 @@ where
     Call: Future<Output = Result<Output, ProviderError>>,
 {
     let service = tower::service_fn(move |request: tonic::Request<Input>| {
-        let (start, call) = (Instant::now(), call(request.into_inner()));
+        let start = Instant::now();
+        let call = call(request.into_inner());
         async move {
             let result = call.await;
             CALL_SECONDS[method].record(start.elapsed());

@@ -83,7 +83,8 @@ impl Provider {
         let plaintext = request.plaintext.into();
         let item = Encrypt { plaintext, aad: Bytes64(AAD.to_vec()), scheme: None, version: None };
         let encrypted = self.client(&request.uid, deadline).encrypt(&self.key, &item).await?;
-        let (key, primary) = (encrypted.key, encrypted.version);
+        let key = encrypted.key;
+        let primary = encrypted.version;
 
         let versions = self.client(&request.uid, deadline).versions(&key).await?;
         let Some(version) = versions.iter().find(|it| it.version == primary) else {

@@ -16,7 +16,8 @@ pub(crate) fn classify_error(error: &hyper_util::client::legacy::Error) -> Attem
     let mut reason = error.to_string();
     let mut source = error.source();
     let mut is_unsent = error.is_connect() || is_canceled_before_sending(error);
-    let (mut trust, mut unknown_ca) = (false, false);
+    let mut trust = false;
+    let mut unknown_ca = false;
     while let Some(cause) = source {
         reason = cause.to_string();
         is_unsent |= cause.downcast_ref().is_some_and(is_after_graceful_shutdown);

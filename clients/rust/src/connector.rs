@@ -123,7 +123,8 @@ impl Service<Uri> for TcpConnector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (address, limit) = (self.address, self.limit);
+        let address = self.address;
+        let limit = self.limit;
         Box::pin(async move {
             let stream = with_timeout(limit, TcpStream::connect(address)).await?;
             stream.set_nodelay(true)?;

@@ -149,7 +149,8 @@ impl Client {
     /// Returns the indexes of all nodes in the order to try them, starting with the one that
     /// responded last.
     pub(crate) fn node_order(&self) -> impl Iterator<Item = usize> + use<> {
-        let (first, count) = (self.preferred_node.load(Ordering::Relaxed), self.nodes.len());
+        let first = self.preferred_node.load(Ordering::Relaxed);
+        let count = self.nodes.len();
         (0..count).map(move |step| (first + step) % count)
     }
 
@@ -244,7 +245,8 @@ pub(crate) async fn read_response(
         .await
         .map_err(|error| AttemptError::Unknown(format!("the response was truncated: {error}")))?
         .to_bytes();
-    let (status, headers) = (head.status, head.headers);
+    let status = head.status;
+    let headers = head.headers;
     Ok(Response { status, headers, body, address: address.to_owned() })
 }
 

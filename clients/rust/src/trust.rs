@@ -115,7 +115,8 @@ mod tests {
     fn ssl_cert_file_selects_the_trusted_cas() {
         let certified =
             |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert;
-        let (one, two) = (certified("one"), certified("two"));
+        let one = certified("one");
+        let two = certified("two");
         let folder = tempfile::tempdir().unwrap();
         let list = folder.path().join("list.pem");
         let text = format!("# ours\r\n{}\n \n{}", one.pem().replace('\n', " \r\n"), two.pem());

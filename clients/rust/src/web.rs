@@ -178,7 +178,8 @@ impl Web {
             let (head, body) = response.into_parts();
             let body = Limited::new(body, self.response_bytes_max).collect().await;
             let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
-            let (status, headers) = (head.status, head.headers);
+            let status = head.status;
+            let headers = head.headers;
             Ok(Response { status, headers, body, address: url.to_owned() })
         };
         let timeout_error = |_| Err(failed(format!("no answer within {TIMEOUT:?}")));

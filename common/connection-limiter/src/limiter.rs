@@ -180,8 +180,8 @@ mod tests {
     #[tokio::test]
     async fn flood_evicts_only_its_own_connections() {
         let limiter = ConnectionLimiter::new(20);
-        let (authenticated, other) =
-            (limiter.admit(source(1)).await, limiter.admit(source(2)).await);
+        let authenticated = limiter.admit(source(1)).await;
+        let other = limiter.admit(source(2)).await;
         authenticated.mark_authenticated();
         let mut flood = Vec::new();
         for _ in 0..100 {
@@ -211,7 +211,8 @@ mod tests {
     #[tokio::test]
     async fn work_lock_is_released_while_waiting_for_peer() {
         let limiter = ConnectionLimiter::new(2);
-        let (slow, quick) = (limiter.admit(source(1)).await, limiter.admit(source(1)).await);
+        let slow = limiter.admit(source(1)).await;
+        let quick = limiter.admit(source(1)).await;
         let (send, receive) = oneshot::channel();
         let (got, _) = tokio::join!(
             slow.run_serialized(receive),

@@ -76,7 +76,8 @@ impl View {
             (hidden("namespace", context.parameter("namespace"))) (hidden("view", self.name)) (hidden("id", id))
             p { (effect) " This cannot be undone." }
         };
-        let (question, action) = (format!("Revoke {what}?"), Url::new("/ui/access"));
+        let question = format!("Revoke {what}?");
+        let action = Url::new("/ui/access");
         let dialog = Dialog {
             id: &format!("revoke-{id}"),
             button: "Revoke",
@@ -89,7 +90,8 @@ impl View {
 }
 
 pub(crate) async fn list(context: &Context) -> Result<Output> {
-    let (namespaces, view) = (context.namespaces_with(Right::ListTokens), View::selected(context));
+    let namespaces = context.namespaces_with(Right::ListTokens);
+    let view = View::selected(context);
     if context.parameter("namespace").is_empty() {
         // The permissions are loaded for the namespace in the address.
         let first = namespaces.first().ok_or_else(|| needs(Right::ListTokens))?;

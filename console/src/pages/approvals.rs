@@ -120,7 +120,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 }
 
 pub(crate) async fn decide(context: &Context) -> Result<Output> {
-    let (id, action) = (context.parameter("id"), context.parameter("action"));
+    let id = context.parameter("id");
+    let action = context.parameter("action");
     let body = match action {
         "approve" | "reject" => Some(
             json!({"hash": context.parameter("hash"), "comment": context.parameter("comment")}),

@@ -55,7 +55,8 @@ pub(super) fn scope(context: &Context) -> Result<&str> {
 }
 
 pub(crate) async fn search(context: &Context) -> Result<Output> {
-    let (scope, is_live) = (scope(context)?, !context.parameter("live").is_empty());
+    let scope = scope(context)?;
+    let is_live = !context.parameter("live").is_empty();
     let url = context
         .with_parameters(search_url(context).await?, &["page_token"])
         .query("page_size", "50");

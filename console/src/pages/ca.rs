@@ -146,7 +146,8 @@ async fn expiring(context: &Context, ca: &CertificateAuthority) -> Result<Markup
         let url = Url::api(context.parameter("namespace"), "audit").join("entries");
         url.query("key", &ca.key).query("reads", "false").query("page_size", "1000")
     };
-    let (mut current, mut next) = (CurrentCertificates::default(), Some(String::new()));
+    let mut current = CurrentCertificates::default();
+    let mut next = Some(String::new());
     for _ in 0..AUDIT_PAGES_MAX {
         let Some(token) = &next else { break };
         let page: AuditEntries = context.api.get(search().query("page_token", token)).await?;

@@ -86,7 +86,8 @@ fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
     let zones = status.zones();
     let zone_height =
         40 + NODE_HEIGHT * zones.iter().map(|(_, nodes)| nodes.len()).max().unwrap_or(1);
-    let (width, height) = (ZONE_WIDTH * zones.len(), ZONES_TOP + zone_height + 2);
+    let width = ZONE_WIDTH * zones.len();
+    let height = ZONES_TOP + zone_height + 2;
     let is_leader = |node: &NodeStatus| leader.is_some_and(|it| it.id == node.id);
     let leader_zone = zones.iter().position(|(_, nodes)| nodes.iter().any(|it| is_leader(it)));
     let middle = |zone: usize| zone * ZONE_WIDTH + ZONE_WIDTH / 2;

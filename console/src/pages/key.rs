@@ -184,8 +184,8 @@ fn destroyed_notice(context: &Context, key: &Key) -> Markup {
 
 /// The newest versions, oldest first.
 async fn versions(context: &Context) -> Result<Vec<Version>> {
-    let (mut all, mut token) =
-        (Vec::new(), context.may_on_key(Right::ListVersions).then(String::new));
+    let mut all = Vec::new();
+    let mut token = context.may_on_key(Right::ListVersions).then(String::new);
     while let Some(after) = token {
         let url = api_url(context)
             .join("versions")
@@ -203,8 +203,8 @@ async fn users(context: &Context, key: &Key) -> Result<Option<Users>> {
     if key.state == KeyState::Destroyed || !context.may_on_key(Right::WhoCan) {
         return Ok(None);
     }
-    let (url, rights) =
-        (Url::api(context.parameter("namespace"), "who-can"), main_rights(&key.purpose));
+    let url = Url::api(context.parameter("namespace"), "who-can");
+    let rights = main_rights(&key.purpose);
     let calls: Vec<_> = rights
         .iter()
         .map(|right| {

@@ -81,15 +81,15 @@ async fn redeem_code(request: &BrowserRequest) -> Result<Value> {
         problem(Code::Unauthenticated, "This sign-in did not start in this browser, or took more than ten minutes. Start again.")
     })?;
     if let error @ [_, ..] = request.parameter("error").as_bytes() {
-        let (error, reason) =
-            (String::from_utf8_lossy(error), request.parameter("error_description"));
+        let error = String::from_utf8_lossy(error);
+        let reason = request.parameter("error_description");
         return Err(problem(
             Code::Unauthenticated,
             format!("The identity provider rejected the sign-in: {error} {reason}").trim(),
         ));
     }
-    let (redirect_uri, verifier) =
-        (redirect_uri(request, &issuer), session::derive("verifier", &secret));
+    let redirect_uri = redirect_uri(request, &issuer);
+    let verifier = session::derive("verifier", &secret);
     let mut fields = vec![
         ("grant_type", "authorization_code"),
         ("code", request.raw("code")),

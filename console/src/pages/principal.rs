@@ -207,7 +207,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 }
 
 async fn activity(context: &Context, id: &str) -> Result<Activity> {
-    let (from, to) = (time_parameter(context, "from")?, time_parameter(context, "to")?);
+    let from = time_parameter(context, "from")?;
+    let to = time_parameter(context, "to")?;
     let records_max = context.parameter("all").is_empty().then_some(FIRST_RECORDS);
     let mut query = ActivityQuery {
         principals: vec![id.to_owned()],
@@ -216,7 +217,8 @@ async fn activity(context: &Context, id: &str) -> Result<Activity> {
         records_max,
         ..ActivityQuery::default()
     };
-    let (mut all, deadline) = (Activity::default(), Instant::now() + SCAN_TIME_MAX);
+    let mut all = Activity::default();
+    let deadline = Instant::now() + SCAN_TIME_MAX;
     loop {
         all.extend(
             context.api.post(Url::api(scope(context)?, "audit/activity"), json!(query)).await?,
@@ -372,8 +374,8 @@ pub(crate) async fn revoke(context: &Context) -> Result<Output> {
             "Nothing was revoked. You must choose at least one principal.",
         ));
     }
-    let (names, mut failures) =
-        (context.names(chosen.iter().copied().collect()).await?, Vec::new());
+    let names = context.names(chosen.iter().copied().collect()).await?;
+    let mut failures = Vec::new();
     for id in &chosen {
         let result = match (id.split_once(':'), names.namespaces.get(*id)) {
             (Some((kind, id)), Some(namespace)) => {

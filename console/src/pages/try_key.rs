@@ -28,8 +28,8 @@ pub(super) fn operations(context: &Context, key: &Key) -> Vec<(Right, &'static s
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
     let key: Key = context.api.get(api_url(context)).await?;
-    let (page, operations) =
-        (Url::key_page(context.parameter("namespace"), &key.name), operations(context, &key));
+    let page = Url::key_page(context.parameter("namespace"), &key.name);
+    let operations = operations(context, &key);
     let result = if context.request.is_post { Some(perform(context).await) } else { None };
     let error = result.as_ref().and_then(|it| it.as_ref().err());
     let content = html! {
@@ -69,8 +69,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 async fn perform(context: &Context) -> Result<Markup> {
     let base64 = |text: &str| Bytes64(text.as_bytes().to_vec());
     // Browsers send every line break as CRLF.
-    let (text, aad) =
-        (context.request.raw("text").replace("\r\n", "\n"), context.request.raw("aad"));
+    let text = context.request.raw("text").replace("\r\n", "\n");
+    let aad = context.request.raw("aad");
     let key_context = context.request.raw("context");
     let url = api_url(context).join(context.parameter("operation"));
     match context.parameter("operation") {

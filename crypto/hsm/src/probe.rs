@@ -32,7 +32,8 @@ fn probe_embedded(path: PathBuf, pin: &SecretString, node: &str) -> Result<Probe
     if !path.exists() {
         let label = path.display().to_string();
         findings.push(Finding::good("file", "there is none yet: it is made at the first start"));
-        let (serial, model) = (String::new(), String::new());
+        let serial = String::new();
+        let model = String::new();
         return Ok(ProbeReport { kind: "embedded", label, serial, model, findings });
     }
     let token = embedded::EmbeddedToken::open(path, pin)?;

@@ -188,7 +188,9 @@ mod tests {
                 for (i, lane) in a.iter_mut().enumerate() {
                     *lane ^= c[(i + 4) % 5] ^ c[(i % 5 + 1) % 5].rotate_left(1);
                 }
-                let (mut x, mut y, mut moved) = (1, 0, a[1]);
+                let mut x = 1;
+                let mut y = 0;
+                let mut moved = a[1];
                 for t in 0..24u32 {
                     (x, y) = (y, (2 * x + 3 * y) % 5);
                     let turned = moved.rotate_left((t + 1) * (t + 2) / 2 % 64);

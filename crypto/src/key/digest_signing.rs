@@ -154,8 +154,8 @@ mod tests {
 
     #[test]
     fn a_signature_verifies_only_with_its_salt_length_or_auto() {
-        let (key, input) =
-            (Key::generate(Algorithm::Rsa2048).unwrap(), SigningInput::Message(b"m"));
+        let key = Key::generate(Algorithm::Rsa2048).unwrap();
+        let input = SigningInput::Message(b"m");
         let public = key.public().unwrap();
         for (scheme, hash) in
             [(Scheme::RsaPssSha256, 32), (Scheme::RsaPssSha384, 48), (Scheme::RsaPssSha512, 64)]
@@ -197,8 +197,9 @@ mod tests {
 
     #[test]
     fn other_and_damaged_keys_fail() {
-        let (scheme, salt, input) =
-            (Scheme::RsaPssSha256, SaltLength::Auto, SigningInput::Message(b"m"));
+        let scheme = Scheme::RsaPssSha256;
+        let salt = SaltLength::Auto;
+        let input = SigningInput::Message(b"m");
         assert!(Key::generate(Algorithm::Ed25519).unwrap().sign_pss(scheme, salt, input).is_err());
         assert!(
             Key::new(Algorithm::Rsa2048, crate::SecretBytes::random(9).unwrap())

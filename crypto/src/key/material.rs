@@ -152,7 +152,8 @@ fn lattice_seed(algorithm: Algorithm, private: &[u8]) -> Option<&[u8]> {
     let Some(mut both) = Reader::from_sequence(private) else {
         return der::content(SEED_TAG, private);
     };
-    let (seed, theirs) = (both.take(OCTET_STRING)?, both.take(OCTET_STRING)?);
+    let seed = both.take(OCTET_STRING)?;
+    let theirs = both.take(OCTET_STRING)?;
     let ours = if algorithm.family() == Family::MlDsa {
         mldsa::expanded(algorithm, seed)?
     } else {

@@ -114,7 +114,8 @@ pub(super) fn verify(
     context: &[u8],
     signature: &[u8],
 ) -> Option<()> {
-    let (parameters, message) = (Parameters::for_algorithm(public.algorithm)?, input.message()?);
+    let parameters = Parameters::for_algorithm(public.algorithm)?;
+    let message = input.message()?;
     if context.is_empty() {
         UnparsedPublicKey::new(parameters.verification, public.raw())
             .verify(message, signature)

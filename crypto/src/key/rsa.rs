@@ -97,7 +97,8 @@ pub(super) fn is_valid_key(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
     // Test a signature, because AWS-LC checks that the components are consistent but not that the
     // factors are prime.
     let works = || {
-        let (scheme, input) = (Scheme::RsaPkcs1Sha256, SigningInput::Message(b""));
+        let scheme = Scheme::RsaPkcs1Sha256;
+        let input = SigningInput::Message(b"");
         let key = RsaKey::new(algorithm, pkcs1)?;
         verify(key.public(), scheme, input, &key.sign(scheme, input)?)
     };

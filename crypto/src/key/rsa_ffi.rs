@@ -61,9 +61,14 @@ impl RsaHandle {
     }
 
     pub(super) fn sign(&self, padding: Padding, digest: &[u8]) -> Option<Vec<u8>> {
-        let (key, size, input) = (self.0.as_ptr(), self.size(), digest.as_ptr());
-        let (mut signature, mut length, mut short_length) = (vec![0; size], 0, c_uint::MIN);
-        let (output, written) = (signature.as_mut_ptr(), &raw mut length);
+        let key = self.0.as_ptr();
+        let size = self.size();
+        let input = digest.as_ptr();
+        let mut signature = vec![0; size];
+        let mut length = 0;
+        let mut short_length = c_uint::MIN;
+        let output = signature.as_mut_ptr();
+        let written = &raw mut length;
         // SAFETY: the key is live, the digest is passed with its own length, and the output has the
         // size of the modulus. A null MGF1 hash selects the digest's.
         let status = unsafe {
@@ -98,7 +103,9 @@ impl RsaHandle {
     }
 
     pub(super) fn verify(&self, padding: Padding, digest: &[u8], signature: &[u8]) -> bool {
-        let (key, input, signed) = (self.0.as_ptr(), digest.as_ptr(), signature.as_ptr());
+        let key = self.0.as_ptr();
+        let input = digest.as_ptr();
+        let signed = signature.as_ptr();
         // SAFETY: the key is live, and each buffer is passed with its own length.
         succeeded(unsafe {
             match padding {
@@ -119,7 +126,8 @@ impl RsaHandle {
                     1 == ffi::RSA_verify(id, input, digest.len(), signed, signature.len(), key)
                 }
                 Padding::Pkcs1Encoded => {
-                    let (mut recovered, mut length) = (vec![0; self.size()], 0);
+                    let mut recovered = vec![0; self.size()];
+                    let mut length = 0;
                     1 == ffi::RSA_verify_raw(
                         key,
                         &raw mut length,

@@ -77,7 +77,9 @@ fn fold(length: usize, work: impl FnOnce(&mut [u8])) -> SecretBytes {
 
 /// Multiplies in GF(2^8) in constant time, without tables or branches.
 fn multiply(a: u8, b: u8) -> u8 {
-    let (mut a, mut b, mut product) = (a, b, 0);
+    let mut a = a;
+    let mut b = b;
+    let mut product = 0;
     for _ in 0..8 {
         product ^= a & 0_u8.wrapping_sub(b & 1);
         a = (a << 1) ^ (0x1b & 0_u8.wrapping_sub(a >> 7));

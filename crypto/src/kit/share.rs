@@ -118,7 +118,8 @@ impl KitShare {
         let index = self.point.x;
         let secret = self.point.y.expose(|secret| Zeroizing::new(STANDARD.encode(secret)));
         let numbers = [index, *threshold, *shares].map(|number| number.to_string());
-        let (id, sealed) = (hex::encode(id), STANDARD.encode(&self.sealed));
+        let id = hex::encode(id);
+        let sealed = STANDARD.encode(&self.sealed);
         let values = [
             "1",
             id.as_str(),

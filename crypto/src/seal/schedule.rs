@@ -60,7 +60,8 @@ fn schedule(kem: u16, shared: &SecretBytes, info: &[u8]) -> (LessSafeKey, Nonce)
             [&length, VERSION, &suite, label, &[MODE_BASE], &psk_id_hash, &info_hash];
         secret.expand_multi_info(&info, output).expect("one block of HKDF is enough");
     };
-    let (mut key, mut nonce) = (Zeroizing::new([0; 32]), [0; 12]);
+    let mut key = Zeroizing::new([0; 32]);
+    let mut nonce = [0; 12];
     expand(b"key", &mut *key);
     expand(b"base_nonce", &mut nonce);
     let key = UnboundKey::new(&AES_256_GCM, &*key).expect("the key has 32 bytes");

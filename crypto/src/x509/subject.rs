@@ -46,7 +46,8 @@ impl Subject {
     /// `uri:` or `email:`. Unescaped spaces around types and values are ignored.
     pub fn parse(name: &str, san: &[String]) -> Result<Self, X509Error> {
         if name.len() > SUBJECT_MAX {
-            let (got, max) = (name.len(), SUBJECT_MAX);
+            let got = name.len();
+            let max = SUBJECT_MAX;
             return Err(X509Error::TooLong { what: "the subject", unit: "bytes", got, max });
         }
         let parts = match split_at_slashes(name)? {
@@ -134,7 +135,8 @@ impl Attribute {
             return Err(self.violation("begins with #, which needs a backslash before it"));
         }
         let is_special = |byte: &u8| SPECIAL.as_bytes().contains(byte);
-        let (mut rest, mut value) = (text.as_bytes(), Vec::new());
+        let mut rest = text.as_bytes();
+        let mut value = Vec::new();
         while rest.iter().any(|byte| *byte != b' ') {
             let (byte, length) = match rest {
                 [b'\\', byte, ..] if is_special(byte) || b" #=".contains(byte) => (*byte, 2),
@@ -161,7 +163,8 @@ impl Attribute {
         let is_printable =
             |byte: u8| byte.is_ascii_alphanumeric() || b" '()+,-./:=?".contains(&byte);
         let is_country = value.len() == 2 && value.bytes().all(|byte| byte.is_ascii_uppercase());
-        let (got, max) = (value.chars().count(), self.characters_max);
+        let got = value.chars().count();
+        let max = self.characters_max;
         if value.is_empty() {
             Err(self.violation("is empty"))
         } else if self.name == "C" && !is_country {

@@ -110,7 +110,8 @@ fn exactly_the_signing_keys_can_self_sign() {
             "{algorithm}"
         );
         let Ok(pem) = pem else { continue };
-        let (chain, public) = (Chain::parse_pem(&pem).unwrap(), key.public().unwrap());
+        let chain = Chain::parse_pem(&pem).unwrap();
+        let public = key.public().unwrap();
         assert_eq!((&*chain.subject, chain.not_after), (NAME, VALID.end));
         assert_eq!((chain.pem(), &chain.leaf_spki), (pem, &public.spki()));
         if algorithm.family() == Family::MlDsa {

@@ -86,7 +86,8 @@ impl Dispatcher<Services> {
         request: &AdmittedRequest,
         name: &str,
     ) -> Result<Option<Key>, GatewayError> {
-        let (local, namespace) = (&self.node().local, &request.namespace);
+        let local = &self.node().local;
+        let namespace = &request.namespace;
         let named = local.read(|view| view::key(view, namespace, name)).map_err(Error::from)?;
         if let Some(key) = named.filter(|it| it.state.destroyed_at().is_none()) {
             return Ok(Some(key));

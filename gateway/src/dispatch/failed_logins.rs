@@ -45,7 +45,8 @@ impl FailedLogins {
         if !self.has_any.load(Relaxed) {
             return false;
         }
-        let (now, mut buckets) = (now(), self.buckets());
+        let now = now();
+        let mut buckets = self.buckets();
         buckets.sweep(now);
         self.has_any.store(!buckets.full_at.is_empty(), Relaxed);
         buckets
@@ -106,7 +107,8 @@ mod tests {
 
     #[test]
     fn an_address_fails_twenty_times_and_then_once_a_second() {
-        let (failures, now) = (FailedLogins::new(20), Instant::now());
+        let failures = FailedLogins::new(20);
+        let now = Instant::now();
         assert_eq!(taken(&failures, "192.0.2.1", now), 20);
         assert!(failures.is_throttled("192.0.2.1".parse().ok(), || now));
         assert!(!failures.is_throttled("192.0.2.2".parse().ok(), || now));
@@ -119,7 +121,8 @@ mod tests {
 
     #[test]
     fn any_number_of_addresses_takes_bounded_memory() {
-        let (failures, now) = (FailedLogins::new(20), Instant::now());
+        let failures = FailedLogins::new(20);
+        let now = Instant::now();
         for address in 0..70_000 {
             failures.take(Some(std::net::Ipv4Addr::from_bits(address).into()), now);
         }

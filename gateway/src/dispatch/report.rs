@@ -38,7 +38,8 @@ impl Dispatcher<Services> {
         let last_drill = self.node().cluster.backups.last_drill()?;
         let cluster = ReportCluster { last_drill, ..cluster };
         let (output, parts) = reader.begin_report(period)?;
-        let (dispatcher, request) = (self.clone(), RequestMetadata::clone(request));
+        let dispatcher = self.clone();
+        let request = RequestMetadata::clone(request);
         tokio::spawn(async move {
             let recorded = async {
                 let _lock = reader.lock_reports(&output).await?;

@@ -104,7 +104,8 @@ mod tests {
     fn next_step_depends_on_failure_and_request_kind() {
         use AttemptError::{NoLeader, NotLeader, NotSent, Unknown};
         const WAIT_BUDGET: Duration = Duration::from_secs(1);
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         let hint = NotLeader { leader: Some(two) };
         let no_hint = NotLeader { leader: None };
         let own = NotLeader { leader: Some(one) };
@@ -192,7 +193,8 @@ mod tests {
     #[test]
     fn circular_leader_hints_cause_a_pause() {
         let mut retry = LeaderRetry::new(RequestKind::Read, false, Duration::from_secs(1));
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         let at = |node| AttemptError::NotLeader { leader: Some(node) };
         assert_eq!(retry.next(Some(one), at(two), false), RetryStep::Try(two));
         assert_eq!(retry.next(Some(two), at(one), false), RetryStep::Try(one));

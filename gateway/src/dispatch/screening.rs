@@ -22,7 +22,8 @@ impl<N: Node> Dispatcher<N> {
         if !self.failures.is_throttled(source, Instant::now) {
             return Ok(());
         }
-        let (arrived_at, credential) = (Instant::now(), credential());
+        let arrived_at = Instant::now();
+        let credential = credential();
         if self.node().knows_from(&credential, source) {
             return Ok(());
         }

@@ -75,7 +75,8 @@ impl RecordSender {
         leader: NodeId,
         request: &RequestMetadata,
     ) -> Arc<dyn RemoteCommitter> {
-        let (credential, source) = (request.credential.clone(), request.source);
+        let credential = request.credential.clone();
+        let source = request.source;
         Arc::new(RequestCommitter { sender: Arc::clone(self), leader, credential, source })
     }
 
@@ -132,7 +133,8 @@ fn group_records(
 ) -> (Vec<RecordGroup>, Vec<oneshot::Sender<RemoteVerdict>>) {
     queued.retain(|it| !it.reply.is_closed());
     queued.sort_by(|a, b| (&a.record.read_set, a.source).cmp(&(&b.record.read_set, b.source)));
-    let (mut groups, mut replies) = (Vec::<RecordGroup>::new(), Vec::with_capacity(queued.len()));
+    let mut groups = Vec::<RecordGroup>::new();
+    let mut replies = Vec::with_capacity(queued.len());
     for QueuedRecord { credential, source, record: AuditRecord { read_set, entry }, reply } in
         queued
     {
@@ -151,7 +153,8 @@ fn group_records(
 impl RemoteCommitter for RequestCommitter {
     fn commit(&self, record: AuditRecord) -> Pin<Box<dyn Future<Output = RemoteVerdict> + Send>> {
         let (reply, verdict) = oneshot::channel();
-        let (credential, source) = (self.credential.clone(), self.source);
+        let credential = self.credential.clone();
+        let source = self.source;
         self.sender.enqueue(self.leader, QueuedRecord { credential, source, record, reply });
         Box::pin(async { verdict.await.unwrap_or(RemoteVerdict::Unknown) })
     }

@@ -138,7 +138,8 @@ async fn draining_finishes_active_requests_and_stops_accepting() {
     let (arrived, mut arrival) = tokio::sync::mpsc::channel::<()>(1);
     let (release, released) = watch::channel(false);
     let slow = move || {
-        let (arrived, mut released) = (arrived.clone(), released.clone());
+        let arrived = arrived.clone();
+        let mut released = released.clone();
         async move {
             arrived.send(()).await.unwrap();
             released.wait_for(|released| *released).await.unwrap();

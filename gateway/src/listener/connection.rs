@@ -152,7 +152,8 @@ impl Connection {
         head_bytes: impl FnOnce() -> usize,
         credential: impl FnOnce(&[Vec<u8>]) -> Option<Credential>,
     ) -> Result<RequestSlot, RejectedRequest> {
-        let (active, callers) = (self.activity.request(), &self.listener.callers);
+        let active = self.activity.request();
+        let callers = &self.listener.callers;
         let is_known = || credential(&client.certificates).is_some_and(|it| callers.knows(&it));
         match self.state.admit(token, !client.certificates.is_empty(), head_bytes, is_known) {
             Ok(permit) => {

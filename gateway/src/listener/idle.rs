@@ -71,7 +71,8 @@ pub(super) struct Activity(Arc<Mutex<ActivityState>>);
 
 impl Activity {
     pub(super) fn new() -> Self {
-        let (phase, since) = (IdlePhase::Request, Instant::now());
+        let phase = IdlePhase::Request;
+        let since = Instant::now();
         Self(Arc::new(Mutex::new(ActivityState { active_requests: 0, phase, since })))
     }
 

@@ -89,7 +89,8 @@ impl UnauthenticatedLimiter {
 
     /// Counts a rejected request, and returns the time at which its connection may be read again.
     pub(super) fn pace(&self) -> Instant {
-        let (mut until, now) = (self.busy_until(), Instant::now());
+        let mut until = self.busy_until();
+        let now = Instant::now();
         let next = (until.unwrap_or(now) + REJECTION_DELAY).min(now + PAUSE_MAX);
         *until.insert(next)
     }

@@ -49,7 +49,8 @@ impl ServiceRequest for RegisterCertificate {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        let (authority, mut private_key) = (&services.cluster.certificates, None);
+        let authority = &services.cluster.certificates;
+        let mut private_key = None;
         let generated_key = &mut private_key;
         let sign = |spki, not_after| async move {
             let signed = authority.sign_for_client(&self.new.name, spki, not_after).await?;

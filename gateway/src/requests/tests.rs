@@ -144,7 +144,8 @@ fn unknown_fields_are_rejected_in_access_requests() {
         new: read(json!({"name": "t", "ttl": "1h", "roles": ["admin"], "parent": "self"})),
         is_confined: true,
     });
-    let (method, text) = (values::LoginMethod::Machine, String::from("s").into());
+    let method = values::LoginMethod::Machine;
+    let text = String::from("s").into();
     assert_rejects_unknown_fields(&Login {
         shown: LoginRequest { method, text, of: None, ttl: None, is_renewable: false },
         recipient: recipient(),

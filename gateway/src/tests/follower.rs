@@ -60,8 +60,8 @@ async fn no_result_is_returned_without_a_leader() {
 async fn concurrent_records_share_a_message_and_each_gets_its_own_verdict() {
     let cluster = cluster();
     let call = async |number: u8, token: &str| {
-        let (operation, credential) =
-            (OperationId([number; 16]), Credential::new(Some(token.as_bytes()), &[]));
+        let operation = OperationId([number; 16]);
+        let credential = Credential::new(Some(token.as_bytes()), &[]);
         let request = AdmittedRequest::for_tests(
             Action::Sign,
             RequestMetadata { credential, operation, ..request() },

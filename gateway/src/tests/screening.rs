@@ -58,7 +58,8 @@ async fn a_token_that_is_not_yet_replicated_is_accepted() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_guesses_share_one_read_barrier() {
-    let (cluster, mut guesses) = (throttled_cluster(), JoinSet::new());
+    let cluster = throttled_cluster();
+    let mut guesses = JoinSet::new();
     for _ in 0..50 {
         let cluster = Arc::clone(&cluster);
         guesses.spawn(async move { screen(&cluster, THROTTLED, "guess").await });

@@ -157,7 +157,9 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
                 .expect("writing to memory does not fail");
         };
         let Some(start) = bundle::push_with(bundle, write) else {
-            let (header, action, retry) = (self.stamp, "oversized".into(), self.again);
+            let header = self.stamp;
+            let action = "oversized".into();
+            let retry = self.again;
             return Self { stamp: header, action, again: retry, ..Self::default() }.push_to(bundle);
         };
         &bundle[start..]

@@ -38,7 +38,8 @@ pub fn consistency_path(old: u64, new: u64) -> Vec<Range<u64>> {
 /// Returns the leaf ranges whose hashes prove the inclusion of several leaves at once, from left to right. They
 /// are the largest subtrees that contain none of `leaves`, which must be sorted and below `size`.
 pub fn multi_path(leaves: &[u64], size: u64) -> Vec<Range<u64>> {
-    let (mut path, mut pending) = (Vec::new(), vec![0..size; 1]);
+    let mut path = Vec::new();
+    let mut pending = vec![0..size; 1];
     while let Some(tree) = pending.pop() {
         if leaves
             .get(leaves.partition_point(|it| *it < tree.start))
@@ -93,7 +94,8 @@ fn descend(
     size: u64,
     stop: impl Fn(&Range<u64>) -> bool,
 ) -> (Range<u64>, Vec<Range<u64>>) {
-    let (mut tree, mut siblings) = (0..size, Vec::new());
+    let mut tree = 0..size;
+    let mut siblings = Vec::new();
     while !stop(&tree) {
         let (left, right) = split(&tree);
         let (next, sibling) = if leaf < left.end { (left, right) } else { (right, left) };

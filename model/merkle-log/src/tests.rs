@@ -56,7 +56,8 @@ fn corrupted_proofs(proof: &[Hash]) -> Vec<Vec<Hash>> {
 }
 
 fn check(leaf: u64, size: u64) {
-    let (hash, root) = (leaf_hash(&leaf.to_be_bytes()), root_by_definition(0..size));
+    let hash = leaf_hash(&leaf.to_be_bytes());
+    let root = root_by_definition(0..size);
     let proof = prove(inclusion_path(leaf, size));
     assert!(is_included((leaf, hash), (size, root), &proof));
     assert!(corrupted_proofs(&proof).iter().all(|proof| !is_included(
@@ -91,8 +92,8 @@ fn a_multiproof_verifies_exactly_its_leaves() {
         let indexes: Vec<_> = (0..size).filter(|leaf| subset >> leaf & 1 == 1).collect();
         let leaves: BTreeMap<_, _> =
             indexes.iter().map(|it| (*it, leaf_hash(&it.to_be_bytes()))).collect();
-        let (tree, proof) =
-            ((size, root_by_definition(0..size)), prove(multi_path(&indexes, size)));
+        let tree = (size, root_by_definition(0..size));
+        let proof = prove(multi_path(&indexes, size));
         assert!(are_included(&leaves, tree, &proof));
         assert!(corrupted_proofs(&proof).iter().all(|proof| !are_included(&leaves, tree, proof)));
         for wrong in 0..=size {
@@ -135,7 +136,8 @@ fn tile_paths_are_canonical() {
 #[test]
 fn the_largest_request_fits_into_a_leaf() {
     let name = "k".repeat(128);
-    let (version, revision) = (u32::MAX, u64::MAX);
+    let version = u32::MAX;
+    let revision = u64::MAX;
     let key = KeyUse {
         id: Some([1; 16]),
         name: name.clone(),

@@ -39,7 +39,8 @@ impl Tile {
     /// Returns the tiles at `level` that cover `leaves`, in a tree of size `leaves.end`.
     pub fn covering(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
         let height = Self::HEIGHT * level.unwrap_or(0);
-        let (first, end) = (leaves.start >> height, leaves.end >> height);
+        let first = leaves.start >> height;
+        let end = leaves.end >> height;
         (first / Self::WIDTH..end.div_ceil(Self::WIDTH)).map(move |index| Self {
             level,
             index,

@@ -259,7 +259,8 @@ impl ApplyContext<'_> {
             || others.iter().any(|it| it.owns_machine);
         self.add_credential_holder(holder, persons, expires_at)?;
         self.create_key(&secret)?;
-        let (revision, created_at) = (self.revision, self.now);
+        let revision = self.revision;
+        let created_at = self.now;
         let key = AccessKey {
             revision,
             id,

@@ -44,7 +44,8 @@ impl ApplyContext<'_> {
         (holder, role, scope): (RoleHolder, TokenRole, Scope),
         origin: BindingOrigin,
     ) -> Result<Binding, ApplyError> {
-        let (created_at, revision) = (self.now, self.revision);
+        let created_at = self.now;
+        let revision = self.revision;
         let binding = Binding { id, holder, role, scope, origin, created_at, revision };
         for record in binding_record_keys(&binding) {
             self.draft.put(record, &binding);

@@ -42,7 +42,8 @@ impl ApplyContext<'_> {
             return Err(Reject::QuotaExceeded(message).into());
         }
         self.add_credential_holder(holder, persons, expires_at)?;
-        let (revision, created_at) = (self.revision, self.now);
+        let revision = self.revision;
+        let created_at = self.now;
         let certificate = ClientCertificate {
             revision,
             id,

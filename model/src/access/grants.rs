@@ -227,7 +227,8 @@ pub fn key_grants(
     after: Option<&str>,
     limit: usize,
 ) -> Result<Vec<Grant>, StateReadError> {
-    let (prefix, after) = (prefix(namespace, key), after.map(str::as_bytes));
+    let prefix = prefix(namespace, key);
+    let after = after.map(str::as_bytes);
     match party {
         Some(party) => indexed(records, &[index(party), prefix].concat(), after, limit),
         None => range(records, &prefix, after, limit),
@@ -288,8 +289,8 @@ impl ApplyContext<'_> {
         self.remove_records_of(grant);
         self.clear_suspension(&CredentialId::Grant(grant.id))?;
         if grant.includes(GrantOperation::CreateGrant) {
-            let (place, party) =
-                ((&grant.namespace, Some(&grant.key)), (GrantParty::Grantor, &grant.grantee));
+            let place = (&grant.namespace, Some(&grant.key));
+            let party = (GrantParty::Grantor, &grant.grantee);
             for child in key_grants(&self.draft, place, Some(party), None, KEY_GRANTS_MAX)? {
                 if child.parent == Some(grant.id) {
                     self.remove_grant(&child)?;

@@ -23,7 +23,9 @@ impl ApplyContext<'_> {
             return Err(Reject::already_exists(Noun::MACHINE, name).into());
         }
         self.count(&Scope::Namespace(namespace.clone()), QuotaResource::Machines, 1)?;
-        let (revision, owner, created_at) = (self.revision, self.by.clone(), self.now);
+        let revision = self.revision;
+        let owner = self.by.clone();
+        let created_at = self.now;
         let machine = Machine {
             revision,
             id,
@@ -69,7 +71,8 @@ impl ApplyContext<'_> {
             let message = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
             return Err(Reject::QuotaExceeded(message).into());
         }
-        let (created_at, expires_at) = (self.now, self.now.plus(ttl));
+        let created_at = self.now;
+        let expires_at = self.now.plus(ttl);
         self.add_keepers(stored, persons, expires_at);
         let secret =
             MachineSecret { id, machine, digest, uses_left: uses, source, created_at, expires_at };

@@ -222,7 +222,8 @@ pub fn client_certificates(
     after: Option<TokenId>,
     limit: usize,
 ) -> Result<Vec<ClientCertificate>, StateReadError> {
-    let (index, after) = (at::client_certificates(namespace), after.as_ref().map(|id| &id.0[..]));
+    let index = at::client_certificates(namespace);
+    let after = after.as_ref().map(|id| &id.0[..]);
     let fingerprints = range(records, &index, after, limit)?;
     fingerprints.iter().filter_map(|it| client_certificate(records, it).transpose()).collect()
 }

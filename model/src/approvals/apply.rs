@@ -59,7 +59,8 @@ impl ApplyContext<'_> {
     /// [`RETENTION`].
     pub(crate) fn expire_approval(&mut self, approval: &Approval) -> Result<(), ApplyError> {
         self.remove_from_current(approval)?;
-        let (id, end) = (approval.request.id, approval.request.expires_at.plus(RETENTION));
+        let id = approval.request.id;
+        let end = approval.request.expires_at.plus(RETENTION);
         if end > self.now {
             self.schedule_expiry(Some(end), approval_record(id));
             return Ok(());

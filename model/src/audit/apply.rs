@@ -43,7 +43,8 @@ impl ApplyContext<'_> {
             );
         }
         self.head = Some(AuditHead { segment_level: begin.segment_level, ..AuditHead::default() });
-        let (lineage, format) = (cluster.lineage.to_string(), cluster.format.to_string());
+        let lineage = cluster.lineage.to_string();
+        let format = cluster.format.to_string();
         let details = [
             ("origin", log.origin()),
             ("lineage", lineage),
@@ -92,7 +93,8 @@ impl ApplyContext<'_> {
     }
 
     fn cosign(&mut self, cosign: &Cosign) -> Result<(), ApplyError> {
-        let (mut log, size) = (self.audit_log()?, cosign.size);
+        let mut log = self.audit_log()?;
+        let size = cosign.size;
         let present = members::view::cosigners(&self.draft)?;
         let mut members = cosign.members.clone();
         members.retain(|node, _| present.iter().any(|member| member.node == *node));
@@ -181,7 +183,8 @@ impl ApplyContext<'_> {
     /// cluster may have signed a longer log and may still be running.
     pub(crate) fn continue_audit_log(&mut self, plan: &SuccessionPlan) -> Result<(), ApplyError> {
         let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
-        let (old, size) = (self.audit_log()?, head.tree.size());
+        let old = self.audit_log()?;
+        let size = head.tree.size();
         let kept_from = plan.audit_from.min(size).max(old.kept_from);
         let mut new = AuditLog::new(old.name.clone(), plan.cluster, kept_from.max(old.minimum));
         // Round down to the start of an audit log file. Serving Merkle hashes for the oldest

@@ -146,7 +146,8 @@ fn change_details(change: &Change) -> Details {
             vec![("of_lineage", text(it.restore.is_of_lineage))]
         }
         Change::Key(KeyChange::PutTransitKey(it)) => {
-            let (transit, added) = (it.transit, it.versions.first().zip(it.versions.last()));
+            let transit = it.transit;
+            let added = it.versions.first().zip(it.versions.last());
             let own = vec![
                 (
                     "versions",
@@ -236,7 +237,8 @@ fn patch_details(patch: &KeyPatch) -> Details {
 /// Lists the changes to a key's lifecycle settings as name-value pairs for the audit log. Times are
 /// milliseconds since the Unix epoch.
 fn lifecycle_details(lifecycle: &LifecyclePatch) -> Details {
-    let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
+    let time = |at: model_types::Time| text(at.0);
+    let length = |it| span(Some(it));
     vec![
         ("activate_at", edit(lifecycle.activate_at, time)),
         ("deactivate_at", edit(lifecycle.deactivate_at, time)),

@@ -178,13 +178,15 @@ impl ApplyContext<'_> {
         let settings = self.patched_settings(settings)?;
         let mut policy = view::kek_policy(&self.draft)?;
         if let Some(period) = patch.rotation_period {
-            let (min, max) = (Span::from_hours(1), Span::from_hours(24 * 3650));
+            let min = Span::from_hours(1);
+            let max = Span::from_hours(24 * 3650);
             let never = period == Span(0);
             policy.rotation_period =
                 if never { period } else { check_range("kek_rotation_period", period, min, max)? };
         }
         if let Some(wraps) = patch.wraps_max {
-            let (min, max) = (KekPolicy::WRAPS_MAX_LOWER_BOUND, KekPolicy::WRAPS_MAX);
+            let min = KekPolicy::WRAPS_MAX_LOWER_BOUND;
+            let max = KekPolicy::WRAPS_MAX;
             if !(min..=max).contains(&wraps) {
                 let message = format!("`kek_wraps_max` must be from {min} to {max}");
                 return Err(Reject::Invalid(message).into());
@@ -219,6 +221,7 @@ fn check_range(name: &str, span: Span, min: Span, max: Span) -> Result<Span, Rej
     if (min..=max).contains(&span) {
         return Ok(span);
     }
-    let (min, max) = (min.0 / 1000, max.0 / 1000);
+    let min = min.0 / 1000;
+    let max = max.0 / 1000;
     Err(Reject::Invalid(format!("`{name}` must be from {min}s to {max}s")))
 }

@@ -82,7 +82,8 @@ impl ApplyContext<'_> {
         }
         self.rotate_batch(active, items)?;
         self.record_skipped_rotations(&exposure.rotation, (upto, passed), |context, key| {
-            let (draft, only) = (&context.draft, std::slice::from_ref(&exposure));
+            let draft = &context.draft;
+            let only = std::slice::from_ref(&exposure);
             let Some(stored) = keys::view::version(draft, key.id, key.primary)? else {
                 return Ok(false);
             };

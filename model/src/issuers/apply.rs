@@ -52,7 +52,9 @@ impl ApplyContext<'_> {
             }
             None => {
                 self.draft.remove(at::fetched(&name));
-                let (revision, name, kind) = (self.revision, name.clone(), config.kind);
+                let revision = self.revision;
+                let name = name.clone();
+                let kind = config.kind;
                 let issuer = Issuer { revision, name, kind, configured: revision };
                 self.write_issuer(issuer, &IssuerBody { config, keys: keys.unwrap_or_default() })?
             }

@@ -54,7 +54,8 @@ impl ApplyContext<'_> {
         request: &JoinApplication,
     ) -> Result<Receipt, ApplyError> {
         let join_token = self.verify_join_token(request)?;
-        let (mut pending, mut previous) = (Vec::new(), None);
+        let mut pending = Vec::new();
+        let mut previous = None;
         for join in self.joins()? {
             let enrolment_record = read::<Enrolment>(&self.draft, &at::enrolment(join.node))?;
             if request.is_retry_of(&join)

@@ -53,7 +53,8 @@ impl ApplyContext<'_> {
         if added.all > 0 && self.cluster()?.format >= KEK_POLICY_FORMAT {
             let record = at::wraps(epoch);
             let WrapCounts { all, moved } = read(&self.draft, &record)?.unwrap_or_default();
-            let (all, moved) = (all.saturating_add(added.all), moved.saturating_add(added.moved));
+            let all = all.saturating_add(added.all);
+            let moved = moved.saturating_add(added.moved);
             self.draft.put(record, &WrapCounts { all, moved });
         }
         Ok(())

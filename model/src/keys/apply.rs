@@ -93,7 +93,8 @@ impl ApplyContext<'_> {
 
     fn stage_version(&mut self, rotation: &RotateKey) -> Result<Receipt, ApplyError> {
         let mut key = self.key_to_rotate(rotation)?;
-        let (next, wrapped) = (key.latest().next(), rotation.wrapped.clone());
+        let next = key.latest().next();
+        let wrapped = rotation.wrapped.clone();
         self.add_version(key.id, KeyVersion::new(next, Some(wrapped), self.now, self.revision))?;
         self.draft.put(at::staged(key.id, next), &Staging::Waiting);
         key.lifecycle.latest = Some(next);

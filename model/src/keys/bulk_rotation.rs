@@ -51,7 +51,8 @@ impl ApplyContext<'_> {
         }
         // Read the batch's range of key ids page by page. It can hold more keys than the leader
         // counted, because keys may have been created after the leader prepared the batch.
-        let (mut after, page) = (progress.upto, usize::try_from(passed).unwrap_or(1).max(1));
+        let mut after = progress.upto;
+        let page = usize::try_from(passed).unwrap_or(1).max(1);
         while after < upto {
             let keys = view::keys_by_id(&self.draft, after, page)?;
             after = keys.last().map_or(upto, |key| Some(key.id));

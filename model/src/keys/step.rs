@@ -69,7 +69,8 @@ impl LifecycleMut<'_> {
             LifecycleStep::Compromise { occurred_at, reason }
                 if self.phase.compromise().is_none() =>
             {
-                let (occurred_at, reason) = (*occurred_at, reason.clone());
+                let occurred_at = *occurred_at;
+                let reason = reason.clone();
                 self.enter(Phase::Compromised(Box::new(Compromise {
                     at: now,
                     occurred_at,

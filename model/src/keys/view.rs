@@ -40,7 +40,8 @@ pub fn keys_with(
     after: Option<&Key>,
     limit: usize,
 ) -> Result<Vec<Key>, StateReadError> {
-    let (index, after) = (at::attribute_index(namespace, attribute), after.map(at::index_position));
+    let index = at::attribute_index(namespace, attribute);
+    let after = after.map(at::index_position);
     let names = range::<KeyName>(records, &index, after.as_deref(), limit)?;
     names.iter().filter_map(|name| key(records, namespace, name).transpose()).collect()
 }
@@ -137,7 +138,8 @@ pub fn versions(
 /// recorded owner.
 pub fn transitions(records: &dyn Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
     let created = |by| {
-        let (state, at) = (key.state.kind(), key.created_at);
+        let state = key.state.kind();
+        let at = key.created_at;
         Transition { version: None, state, at, by, revision: Revision(0) }
     };
     let stored = read(records, &at::transitions(key.id))?;
@@ -173,7 +175,8 @@ pub fn next_chain(
     id: KeyId,
     after: Version,
 ) -> Result<Option<(Version, Vec<u8>)>, StateReadError> {
-    let (all, cursor) = (tables::record_key(tables::CHAIN, &[&id.0]), at::chain(id, after));
+    let all = tables::record_key(tables::CHAIN, &[&id.0]);
+    let cursor = at::chain(id, after);
     let cursor = [cursor, vec![u8::MAX]].concat();
     let parts = records.scan(&all, Some(&cursor), CHAIN_MAX / CHAIN_PART_BYTES)?;
     let Some((_, first)) = parts.first().and_then(|(record, _)| record.split_last()) else {

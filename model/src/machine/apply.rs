@@ -67,7 +67,8 @@ pub fn apply(
     }
     let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
     let new_context = |now| {
-        let (operation, head) = (command.operation, read(records, &at::audit_head())?);
+        let operation = command.operation;
+        let head = read(records, &at::audit_head())?;
         let by = command.by.clone();
         Ok(ApplyContext {
             term,

@@ -46,7 +46,8 @@ pub(crate) struct ApplyContext<'a> {
 
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(records: &'a dyn Records, revision: Revision, now: Time) -> Self {
-        let (draft, operation) = (Draft::new(records), OperationId([0; 16]));
+        let draft = Draft::new(records);
+        let operation = OperationId([0; 16]);
         let by = Principal::Cluster;
         Self { draft, revision, now, term: 0, operation, by, head: None, leaves: Vec::new() }
     }

@@ -65,8 +65,8 @@ impl ApplyContext<'_> {
         &mut self,
         new: &BTreeMap<[u8; 32], Name>,
     ) -> Result<Receipt, ApplyError> {
-        let (operators, mut names) =
-            (self.cluster()?.operators.keys, view::operator_names(&self.draft)?);
+        let operators = self.cluster()?.operators.keys;
+        let mut names = view::operator_names(&self.draft)?;
         if let Some(key) = new.keys().find(|key| !operators.contains(key)) {
             return Err(Reject::Invalid(format!(
                 "{} is not an operator of this cluster",

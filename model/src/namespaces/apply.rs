@@ -47,7 +47,9 @@ impl ApplyContext<'_> {
             return Err(Reject::already_exists(Noun::NAMESPACE, name).into());
         }
         self.count(&Scope::Cluster, QuotaResource::Namespaces, 1)?;
-        let (state, created_at, revision) = (NamespaceState::Active, self.now, self.revision);
+        let state = NamespaceState::Active;
+        let created_at = self.now;
+        let revision = self.revision;
         Ok(NamespaceRecord { rules: revision, name, state, labels, quotas, created_at, revision })
     }
 

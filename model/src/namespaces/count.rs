@@ -24,7 +24,8 @@ impl ApplyContext<'_> {
         delta: i32,
     ) -> Result<(), ApplyError> {
         let scope = scope.namespace().cloned().map_or(Scope::Cluster, Scope::Namespace);
-        let (mut counts, quotas) = (view::counts(&self.draft, &scope)?, self.quotas(&scope)?);
+        let mut counts = view::counts(&self.draft, &scope)?;
+        let quotas = self.quotas(&scope)?;
         let (name, count, quota, limit) = match resource {
             QuotaResource::Keys => ("keys", &mut counts.keys, quotas.keys, None),
             QuotaResource::Tokens => ("tokens", &mut counts.tokens, quotas.tokens, None),

@@ -46,8 +46,8 @@ impl ApplyContext<'_> {
             .map(|read_set| self.check_read_set(read_set, &mut validated))
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
-        let (mut counts, mut verdicts) =
-            (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
+        let mut counts = BatchUsage::default();
+        let mut verdicts = Vec::with_capacity(batch.uses.len());
         let mut mac_keys = BTreeSet::new();
         let mut xks_keys = BTreeSet::new();
         self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
@@ -122,7 +122,8 @@ impl ApplyContext<'_> {
     /// reach the caller, or may not have.
     fn record_undelivered_results(&mut self, batch: &Uses) -> Result<(), ApplyError> {
         let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
-        let (unconfirmed_from, size) = (head.answered, head.tree.size());
+        let unconfirmed_from = head.answered;
+        let size = head.tree.size();
         let before = std::mem::replace(&mut head.term, self.term);
         head.answered =
             if before == self.term { unconfirmed_from.max(batch.answered).min(size) } else { size };

@@ -156,7 +156,8 @@ impl ReadValidation {
 impl ReadSetEntry {
     /// Creates a read-set entry that requires the key to keep its current revision.
     pub fn for_key(Key { id, namespace, name, revision, .. }: &Key) -> Self {
-        let (namespace, name) = (namespace.clone(), name.as_str().to_owned());
+        let namespace = namespace.clone();
+        let name = name.as_str().to_owned();
         Self::Key { id: *id, namespace, name, revision: *revision }
     }
 
@@ -166,7 +167,8 @@ impl ReadSetEntry {
     }
 
     fn for_key_rules(Key { namespace, name, lifecycle, .. }: &Key) -> Self {
-        let (namespace, name) = (namespace.clone(), name.to_string());
+        let namespace = namespace.clone();
+        let name = name.to_string();
         Self::KeyRules { namespace, name, revision: Some(lifecycle.rules.revision) }
     }
 

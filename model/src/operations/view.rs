@@ -52,7 +52,8 @@ pub fn last_uses(
     limit: usize,
 ) -> Result<(Vec<(KeyId, Time)>, UsageCursor), StateReadError> {
     let after = after.map(|(key, version)| usage_record_key(key, version));
-    let (mut used, mut last) = (Vec::new(), None);
+    let mut used = Vec::new();
+    let mut last = None;
     for (record, bytes) in records.scan(&[tables::USAGE], after.as_deref(), limit)? {
         let (key, version) = *last.insert(tables::parse_version_at(&record, 1)?);
         if version == crate::at::WHOLE_KEY {

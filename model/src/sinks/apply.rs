@@ -21,7 +21,8 @@ impl ApplyContext<'_> {
 
     fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, ApplyError> {
         let PutSink { id, destination, filter, secret, key, position, .. } = put.clone();
-        let (old, size) = (self.replaced_sink(put)?, self.audit_head()?.tree.size());
+        let old = self.replaced_sink(put)?;
+        let size = self.audit_head()?.tree.size();
         let minimum = audit::view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
         if position.is_some_and(|position| !(minimum..=size).contains(&position)) {
             return Err(

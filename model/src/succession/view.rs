@@ -25,7 +25,8 @@ pub fn tombstones(
 ) -> Result<(Vec<Tombstone>, Option<KeyScanCursor>), StateReadError> {
     let after = after.map(|(namespace, name)| keys::record_keys::key(namespace, name));
     let page = records.scan(&keys::record_keys::all_keys(), after.as_deref(), limit)?;
-    let (mut tombstones, mut last) = (Vec::new(), None);
+    let mut tombstones = Vec::new();
+    let mut last = None;
     for (record, bytes) in &page {
         let key: Key = parse(record, bytes)?;
         tombstones.extend(tombstone(key.id, None, key.state, &key.lifecycle.phase));

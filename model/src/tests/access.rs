@@ -311,7 +311,8 @@ proptest! {
     fn counts_and_indexes_survive_random_changes(dice in prop::collection::vec((0..14u8, 0..4u8), 60)) {
         let mut replica = with_access();
         for (kind, die) in dice {
-            let (token, key) = (10 + die, ["a", "b"][usize::from(die % 2)]);
+            let token = 10 + die;
+            let key = ["a", "b"][usize::from(die % 2)];
             let change = match kind {
                 0 => issue(token, |_| {}),
                 1 if existing_tokens(&replica, &[token]).is_empty() => continue,

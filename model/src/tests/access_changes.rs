@@ -87,12 +87,14 @@ pub(super) fn login(number: u8, secret: u8) -> Change {
 }
 
 pub(super) fn bind(number: u64, holder: &str) -> Change {
-    let (holder, role) = (RoleHolder::parse(holder).unwrap(), TokenRole::Officer);
+    let holder = RoleHolder::parse(holder).unwrap();
+    let role = TokenRole::Officer;
     CreateBinding { id: BindingId(id(number)), holder, role, scope: in_team() }.into()
 }
 
 pub(super) fn machine(id: MachineId, named: &str) -> Change {
-    let (source, persons) = (vec!["10.0.0.0/8".parse().unwrap()], [caller()].into());
+    let source = vec!["10.0.0.0/8".parse().unwrap()];
+    let persons = [caller()].into();
     CreateMachine { id, namespace: team(), name: name(named), session_ttl: HOUR, source, persons }
         .into()
 }
@@ -109,7 +111,8 @@ pub(super) fn secret(number: u8, uses: Option<u32>) -> Change {
 
 pub(super) fn put_policy(scope: Scope, id: &str) -> Change {
     let text = format!(r#"permit (principal == Service::"machine/{JOB}", action, resource);"#);
-    let (id, description) = (name(id), "for the job".into());
+    let id = name(id);
+    let description = "for the job".into();
     PutPolicy {
         scope,
         id,
@@ -123,7 +126,8 @@ pub(super) fn put_policy(scope: Scope, id: &str) -> Change {
 }
 
 pub(super) fn issuer_keys(number: u8) -> Vec<JwtKey> {
-    let (kid, algorithm) = (Some("a".into()), JwtAlgorithm::Rs256);
+    let kid = Some("a".into());
+    let algorithm = JwtAlgorithm::Rs256;
     vec![JwtKey { kid, algorithm, public: vec![number; 8], exponent: vec![1, 0, 1] }]
 }
 
@@ -170,7 +174,8 @@ fn put_certificates(named: &str) -> Change {
 /// Applies every type of access control change, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = audited();
-    let (user, expected) = (Principal::User(name("idp"), "u1".into()), None);
+    let user = Principal::User(name("idp"), "u1".into());
+    let expected = None;
     let origin = SessionOrigin {
         issuer: name("idp"),
         configured: Revision(replica.index + 2),
@@ -189,7 +194,8 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     let (settings, kek, safeguards, audit, keys) = Default::default();
     let others =
         PatchAuditSettings { others: PatchSafeguards { settings, kek, safeguards }, audit };
-    let (keys_noted, fetch) = (Some(issuer_keys(2)), JwksFetchAttempt { by: N2, error: None });
+    let keys_noted = Some(issuer_keys(2));
+    let fetch = JwksFetchAttempt { by: N2, error: None };
     let changes = [
         BeginAccess { minting: Minting::Open }.into(),
         put_issuer("kms", Some(issuer_keys(1))),
@@ -209,7 +215,8 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
         }),
         child(11, &[10]),
         issue(12, |new| {
-            let (session, ttl) = (Some(session), Some(HOUR));
+            let session = Some(session);
+            let ttl = Some(HOUR);
             new.details = TokenDetails { session, ttl, is_of_cluster: true, ..Default::default() };
             new.roles.clear();
         }),
@@ -240,8 +247,10 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     ];
     let by = caller();
     let mut commands = changes.map(|it| Command { by: by.clone(), ..replica.command(it) }).to_vec();
-    let (record, revision) = (at::access(), Revision(replica.index + 33));
-    let (namespace, name) = (Namespace::default(), "k".into());
+    let record = at::access();
+    let revision = Revision(replica.index + 33);
+    let namespace = Namespace::default();
+    let name = "k".into();
     let entries = vec![
         ReadSetEntry::Revised { record, revision },
         ReadSetEntry::KeyRules { namespace, name, revision: Some(Revision(replica.index + 32)) },

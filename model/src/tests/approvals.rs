@@ -69,10 +69,8 @@ fn vote(number: u8, at: Time) -> Change {
 /// Uses each command once, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = with_access();
-    let (now, number) = (
-        view::now(&replica.records).unwrap(),
-        view::access(&replica.records).unwrap().unwrap().recoveries + 1,
-    );
+    let now = view::now(&replica.records).unwrap();
+    let number = view::access(&replica.records).unwrap().unwrap().recoveries + 1;
     let changes = [
         SwitchFormat { to: 5 }.into(),
         CreateAdministrator { number, name: name("ann"), id: token_id(7), digest: [7; 32] }.into(),

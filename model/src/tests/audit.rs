@@ -56,7 +56,8 @@ pub(super) fn encrypt_batch(replica: &Replica, records: &[Vec<u8>]) -> Uses {
         ReadValidation::Entry(entry) => entry,
         other @ (ReadValidation::Implied | ReadValidation::Untracked) => panic!("{other:?}"),
     };
-    let (entries, namespace) = (records.iter().map(entry).collect(), Namespace::default());
+    let entries = records.iter().map(entry).collect();
+    let namespace = Namespace::default();
     let read_set = ReadSet {
         key: Some(key_name("k")),
         by: caller(),
@@ -194,7 +195,8 @@ fn time_limits_use_the_replicated_clock() {
 #[test]
 fn usage_is_counted_atomically_per_request() {
     let mut replica = audited();
-    let (key, uses) = (replica.key("k"), Change::from(encrypt_batch(&replica, &[])));
+    let key = replica.key("k");
+    let uses = Change::from(encrypt_batch(&replica, &[]));
     let near_limit =
         Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
     replica.records.insert(

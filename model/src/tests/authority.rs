@@ -12,7 +12,8 @@ use crate::{
 pub(super) fn rotate(name: &str, epoch: u32, after: Span) -> Change {
     let key = CreateKey { namespace: Namespace::system(), ..initialise().authority_key };
     let number = u64::from(name.as_bytes()[name.len() - 1]);
-    let (id, wrapped) = (model_types::KeyId(id(900 + number)), wrapped(epoch));
+    let id = model_types::KeyId(id(900 + number));
+    let wrapped = wrapped(epoch);
     let key = CreateKey { name: key_name(name), id, wrapped, ..key };
     let authority = Authority { certificate_pem: format!("PEM {name}"), key: key_name(name) };
     Change::from(RotateAuthority { authority, key, after })

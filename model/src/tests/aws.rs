@@ -73,7 +73,8 @@ fn put_document() -> Change {
 
 /// Applies each of these changes, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
-    let (mut replica, mut commands) = (audited(), Vec::new());
+    let mut replica = audited();
+    let mut commands = Vec::new();
     let tags = |name: &str| [(name.to_owned(), "1".to_owned())].into();
     let changes: [Change; 16] = [
         SwitchFormat { to: 5 }.into(),

@@ -181,7 +181,9 @@ pub(super) fn public_keys(number: u64) -> (Vec<u8>, Vec<u8>) {
 
 pub(super) fn statement(number: u64) -> MemberStatement {
     let (enrolment, identity) = public_keys(number);
-    let (lineage, node, name) = (Lineage(id(2)), NodeId(number), format!("n{number}"));
+    let lineage = Lineage(id(2));
+    let node = NodeId(number);
+    let name = format!("n{number}");
     MemberStatement { lineage, node, name, enrolment, identity }
 }
 
@@ -219,7 +221,8 @@ pub(super) fn request_join(token: u64, number: u64, with: impl FnOnce(&mut JoinO
 }
 
 pub(super) fn approve(statement: &MemberStatement) -> Change {
-    let (node, signatures) = (statement.node, vec![signature()]);
+    let node = statement.node;
+    let signatures = vec![signature()];
     Change::from(ApproveJoin { node, statement: statement.to_bytes(), signatures })
 }
 
@@ -267,7 +270,8 @@ pub(super) fn grant(token: u64, with: impl FnOnce(&mut GrantStatement)) -> Chang
 }
 
 pub(super) fn admit_granted(statement: &MemberStatement) -> Change {
-    let (node, signatures) = (statement.node, vec![signature()]);
+    let node = statement.node;
+    let signatures = vec![signature()];
     Change::from(AdmitGranted { node, statement: statement.to_bytes(), signatures })
 }
 
@@ -286,7 +290,8 @@ pub(super) fn join_token(number: u64, with: impl FnOnce(&mut JoinTokenOptions)) 
     with(&mut options);
     let JoinTokenOptions { name, name_pattern, zone, uses, ttl } = options;
     let digest = [u8::try_from(number).unwrap(); 32];
-    let (id, role) = (TokenId(id(number)), MemberRole::Voter);
+    let id = TokenId(id(number));
+    let role = MemberRole::Voter;
     Change::from(CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl })
 }
 
@@ -301,7 +306,8 @@ pub(super) fn kit(number: u64, with: impl FnOnce(&mut KitStatement)) -> Change {
         shares: 3,
     };
     with(&mut statement);
-    let (statement, signatures) = (statement.to_bytes(), vec![signature()]);
+    let statement = statement.to_bytes();
+    let signatures = vec![signature()];
     Change::from(PinKit { kit: Kit { statement, signatures, pinned_at: Time::default() } })
 }
 

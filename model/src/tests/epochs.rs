@@ -52,7 +52,8 @@ fn kek_retires_only_after_all_versions_are_rewrapped() {
         (acknowledge(2, N2), "epoch 2 Active"),
     ]);
     assert_eq!(replica.epoch_state(1), Draining);
-    let (key, version) = (replica.key("k"), replica.version("k", V1));
+    let key = replica.key("k");
+    let version = replica.version("k", V1);
     replica.assert_results([
         (create("l", |_| {}), "the active epoch is 2"),
         (rotate("k", 2), "the active epoch is 2"),

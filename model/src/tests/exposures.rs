@@ -104,7 +104,8 @@ fn versions_stay_exposed_until_destroyed() {
     replica.expect_ok(acknowledge(3, N2));
     replica.expect_ok(rewrap("k", 2, 3, V1));
     assert_eq!(replica.exposed(), 3);
-    let (target, version) = (target("k"), V1);
+    let target = target("k");
+    let version = V1;
     replica.expect_ok(ScheduleVersionDestruction { target, version, after: None });
     assert_eq!(replica.exposed_at("k", V1), Some(lost_at), "the version is not destroyed yet");
     replica.advance_time(DAY);

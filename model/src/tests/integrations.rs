@@ -27,7 +27,8 @@ fn changes() -> (Replica, [Change; 4]) {
     issuer.config.vouches =
         CredentialRules::JwtsWithOptions(issuer.config.jwts().unwrap().clone().into(), options);
     let sink = |id, destination| PutSink { destination, ..file(id) }.into();
-    let (url, header) = ("https://siem.example/a", "api-key");
+    let url = "https://siem.example/a";
+    let header = "api-key";
     let changes = [
         (*issuer).into(),
         sink(

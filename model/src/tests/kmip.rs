@@ -40,7 +40,8 @@ fn create_object(object: NewObject) -> Change {
 }
 
 fn set(key: &str, attributes: &[Attribute], restrictions: Option<Restrictions>) -> Change {
-    let (attributes, life) = (attributes.to_vec(), LifecyclePatch::default());
+    let attributes = attributes.to_vec();
+    let life = LifecyclePatch::default();
     SetAttributes { target: target(key), attributes, restrictions, life }.into()
 }
 
@@ -102,7 +103,8 @@ fn restore_copy(replica: &Replica, from: &str) -> Change {
 
 /// Applies each of these changes, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
-    let (mut replica, mut commands) = (audited(), Vec::new());
+    let mut replica = audited();
+    let mut commands = Vec::new();
     let mut apply = |replica: &mut Replica, change: Change| {
         let command = replica.command(change);
         replica.run(&command).unwrap();

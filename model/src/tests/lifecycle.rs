@@ -94,7 +94,8 @@ fn state(replica: &Replica, name: &str) -> State {
 
 /// Applies every type of key lifecycle change, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
-    let (mut replica, mut elsewhere) = (audited(), audited());
+    let mut replica = audited();
+    let mut elsewhere = audited();
     elsewhere.expect_ok(create("r", |_| {}));
     let (settings, kek, safeguards, audit) = Default::default();
     let others =
@@ -164,7 +165,8 @@ proptest! {
         ];
         for (number, of_version) in walk {
             let of = |replica: &Replica| {
-                let (key, held) = (replica.key("a"), replica.version("a", V1));
+                let key = replica.key("a");
+                let held = replica.version("a", V1);
                 if of_version { (held.state.kind(), held.phase) } else { (key.state.kind(), key.lifecycle.phase) }
             };
             let ((before, phase), next) = (of(&replica), &steps[number]);
@@ -319,7 +321,8 @@ fn limits_count_only_protecting_operations() {
         (protects.into(), "[LimitReached]"),
     ]);
     let id = replica.key("k").id;
-    let (all, protected) = (Count { uses: 8, bytes: 40 }, Count { uses: 6, bytes: 30 });
+    let all = Count { uses: 8, bytes: 40 };
+    let protected = Count { uses: 6, bytes: 30 };
     let expected = Usage { all, protected, last: Some(START_TIME) };
     assert_eq!(view::key_usage(&replica.records, id).unwrap(), expected);
     assert_eq!(view::usage(&replica.records, id, V1).unwrap(), expected);

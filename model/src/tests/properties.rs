@@ -34,7 +34,8 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
     let key = view::key(&replica.records, &model_types::Namespace::default(), name).unwrap();
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
     let cluster = view::cluster(&replica.records).unwrap().expect("it was initialised");
-    let (active, latest) = (cluster.active_epoch.0, cluster.latest_epoch.0);
+    let active = cluster.active_epoch.0;
+    let latest = cluster.latest_epoch.0;
     // Choose mostly valid arguments, and occasionally invalid ones.
     let version = Version(if b % 4 == 0 { to_u32(c % 5) } else { 1 + to_u32(b) % primary });
     let epoch = if c % 4 == 0 { to_u32(d % 6) } else { active };

@@ -345,7 +345,8 @@ fn check_exposures(records: &Map) {
         let all = view::exposed(records, exposure, None, usize::MAX).unwrap();
         let counted = view::count_exposed(records, exposure).unwrap();
         assert_eq!(all.len() as u64, counted, "exposed by {}", exposure.node);
-        let (mut paged, mut after) = (Vec::new(), None);
+        let mut paged = Vec::new();
+        let mut after = None;
         while let Some(cursor) = view::exposed(records, exposure, after, 1).unwrap().pop() {
             paged.push(cursor);
             after = Some(cursor);

@@ -200,7 +200,8 @@ pub(super) fn enrolment_commands() -> Vec<Command> {
     // Use fresh operation ids, so that no command is deduplicated.
     replica.operations = 100;
     let next = view::cluster(&replica.records).unwrap().unwrap().next_node;
-    let (replaced, granted) = (next, NodeId(next.0 + 1));
+    let replaced = next;
+    let granted = NodeId(next.0 + 1);
     let statement =
         |node: NodeId, name: &str| MemberStatement { node, name: name.into(), ..statement(node.0) };
     let mut commands: Vec<Command> = [

@@ -11,7 +11,8 @@ use crate::{
 };
 
 fn all(replica: &Replica, page: usize) -> Vec<Tombstone> {
-    let (mut all, mut after) = (Vec::new(), None::<(Namespace, KeyName)>);
+    let mut all = Vec::new();
+    let mut after = None::<(Namespace, KeyName)>;
     loop {
         let from = after.as_ref().map(|(namespace, name)| (namespace, name.as_str()));
         let (tombstones, last) = view::tombstones(&replica.records, from, page).unwrap();
@@ -83,7 +84,8 @@ fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
         vec![compromise(), schedule],
     ] {
         for version in [None, Some(V1)] {
-            let (mut backup, mut live) = (audited(), audited());
+            let mut backup = audited();
+            let mut live = audited();
             for step in &steps {
                 live.expect_ok(TakeStep { target: target("k"), version, step: step.clone() });
             }
@@ -95,7 +97,8 @@ fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
             });
             backup.create_successor(&SuccessionPlan { tombstones, ..plan(&backup) }).unwrap();
             let lifecycle = |replica: &Replica| {
-                let (key, stored) = (replica.key("k"), replica.version("k", V1));
+                let key = replica.key("k");
+                let stored = replica.version("k", V1);
                 (key.state, key.lifecycle.phase, stored.state, stored.phase)
             };
             assert_eq!(lifecycle(&backup), lifecycle(&live), "{steps:?} of {version:?}");

@@ -48,7 +48,8 @@ fn stored_key(replica: &Replica) -> Key {
 
 /// Applies each of these changes, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
-    let (mut replica, mut commands) = (audited(), Vec::new());
+    let mut replica = audited();
+    let mut commands = Vec::new();
     let trim = PutTransitKey { destroy_before: Some(Version(2)), ..put(migration(3, true), &[]) };
     let changes: [Change; 4] = [
         SwitchFormat { to: 5 }.into(),

@@ -12,7 +12,9 @@ pub fn fingerprint(enrolment: &[u8], identity: &[u8]) -> String {
 pub(crate) fn grouped_digest(label: &[u8], parts: &[&[u8]]) -> String {
     const DIGITS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
     let digest = digest(label, parts);
-    let (mut text, mut bits, mut bit_count) = (String::new(), 0u32, 0u32);
+    let mut text = String::new();
+    let mut bits = 0u32;
+    let mut bit_count = 0u32;
     for byte in digest {
         bits = (bits << 8) | u32::from(byte);
         bit_count += 8;

@@ -37,7 +37,8 @@ impl Operators {
     /// keys.
     pub fn check(&self) -> Result<(), OperatorSetError> {
         let distinct: BTreeSet<_> = self.keys.iter().collect();
-        let (keys, threshold) = (self.keys.len(), usize::from(self.threshold));
+        let keys = self.keys.len();
+        let threshold = usize::from(self.threshold);
         if distinct.len() != keys {
             return Err(OperatorSetError::DuplicateKey);
         }

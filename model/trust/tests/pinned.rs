@@ -56,7 +56,8 @@ fn verify(trust_root: &TrustRoot, node: &Node) -> Result<MemberStatement, Statem
 fn only_enough_pinned_operators_admit_exactly_this_member() {
     let (keys, trust_root) = operators(3, 2);
     let (outsiders, _) = operators(2, 1);
-    let (a, b) = (&keys[0], &keys[1]);
+    let a = &keys[0];
+    let b = &keys[1];
     let good = statement(4);
     assert_eq!(verify(&trust_root, &node(&good, &[a, b])), Ok(good.clone()));
 
@@ -135,7 +136,8 @@ fn approval_of_an_arbiter_never_admits_a_kek_holder() {
 fn grant_signature_replaces_operator_signatures() {
     let (keys, trust_root) = operators(3, 2);
     let (outsiders, _) = operators(2, 2);
-    let (ours, other) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
+    let ours = OperatorKey::generate().unwrap();
+    let other = OperatorKey::generate().unwrap();
     let bounds = GrantStatement {
         lineage: LINEAGE,
         token: TokenId([3; 16]),

@@ -210,7 +210,8 @@ mod tests {
 
     #[test]
     fn key_names_are_validated() {
-        let (longest, longer) = ("a".repeat(128), "a".repeat(129));
+        let longest = "a".repeat(128);
+        let longer = "a".repeat(129);
         for (text, expected) in [
             ("a", Ok(())),
             ("0", Ok(())),

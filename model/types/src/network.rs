@@ -26,7 +26,8 @@ impl Network {
 
     /// Whether the network contains `address`. An IPv4-mapped IPv6 address is treated as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
-        let (own, other) = (self.address, address.to_canonical());
+        let own = self.address;
+        let other = address.to_canonical();
         let common_prefix = (bits(own) ^ bits(other)).leading_zeros();
         own.is_ipv4() == other.is_ipv4() && common_prefix >= u32::from(self.prefix)
     }

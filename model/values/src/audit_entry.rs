@@ -88,7 +88,8 @@ impl AuditEntry {
 
     /// Builds the entry for the audit leaf at `index`. `leaf` must be the decoded form of `bytes`.
     pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_response_lost: bool) -> Self {
-        let (header, rests_on) = (leaf.stamp, read_set(&leaf));
+        let header = leaf.stamp;
+        let rests_on = read_set(&leaf);
         let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
         let key = |key: merkle_log::KeyUse| AuditKey {
             name: non_empty(key.name),

@@ -147,7 +147,8 @@ impl FromStr for Span {
         if text.is_empty() {
             return Err(SpanError);
         }
-        let (mut rest, mut total) = (text, 0_u64);
+        let mut rest = text;
+        let mut total = 0_u64;
         while !rest.is_empty() {
             let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or(SpanError)?;
             let number: u64 = rest[..digits].parse().map_err(|_| SpanError)?;

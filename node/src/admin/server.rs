@@ -137,7 +137,8 @@ fn bind_private(path: &Path) -> std::io::Result<UnixListener> {
 async fn node(State(admin): State<AdminState>) -> Json<NodeView> {
     let LifecycleState { phase, node_id, note, ready, removed, .. } = admin.stage.borrow().clone();
     let AdminState { name, fingerprint, unattended, .. } = admin;
-    let (phase, ready) = (phase.into(), Some(ready));
+    let phase = phase.into();
+    let ready = Some(ready);
     Json(NodeView { name, phase, node_id, fingerprint, note, unattended, ready, removed })
 }
 

@@ -48,7 +48,8 @@ impl AuditArchives {
         else {
             return Ok(None);
         };
-        let (size, level) = (head.tree.size(), head.segment_level);
+        let size = head.tree.size();
+        let level = head.segment_level;
         let Some(requested_folder) = folder else {
             print_stderr(format_args!(
                 "without --audit, the audit log continues without its {size} earlier leaves"

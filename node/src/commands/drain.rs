@@ -134,7 +134,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let responses = [blocked("n2"), blocked("n2"), DrainResponse { may_go: true, why: None }];
         let admin = server(dir.path(), responses);
-        let (started_at, mut reported) = (Instant::now(), Vec::new());
+        let started_at = Instant::now();
+        let mut reported = Vec::new();
         let outcome = wait(&admin, started_at + Duration::from_mins(1), |reason| {
             reported.push(reason.to_owned());
         });

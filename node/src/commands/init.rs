@@ -158,7 +158,8 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         print_stderr(format_args!("created the cluster {} with one node", bootstrapped.cluster_id));
         bootstrapped
     };
-    let (is_printed, address) = (printed.is_some(), format!("https://{}", config.api_address()));
+    let is_printed = printed.is_some();
+    let address = format!("https://{}", config.api_address());
     let operator_key = printed.map(|pem| pem.to_string());
     let output = InitOutput { founding: bootstrapped, operator_key };
     if !init.dual_control {
@@ -290,8 +291,8 @@ async fn wait_for_auto_bootstrap(
     is_configured: bool,
     members_timeout: Duration,
 ) -> Result<Option<ClaimResponse>, String> {
-    let (deadline, startup_deadline) =
-        (Instant::now() + BOOTSTRAP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
+    let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
+    let startup_deadline = Instant::now() + STARTUP_TIMEOUT;
     let mut members_deadline = None;
     let mut reported = None;
     loop {
@@ -349,7 +350,8 @@ async fn wait_for_auto_bootstrap(
 /// Replaces the temporary operator key from an automatic bootstrap with the user's keys.
 async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Result<(), String> {
     let operators: Vec<String> = keys.iter().map(|key| STANDARD.encode(key.public().0)).collect();
-    let (threshold, renew_grant) = (init.threshold, init.renew_grant);
+    let threshold = init.threshold;
+    let renew_grant = init.renew_grant;
     let prepare = ClaimRequest::Prepare { operators, threshold, renew_grant };
     let deadline = Instant::now() + TAKEOVER_TIMEOUT;
     // The signed operator change lists the current members, so it is rejected if a node joins
@@ -381,8 +383,8 @@ async fn sign(
         let bytes = STANDARD.decode(text).map_err(|error| error.to_string())?;
         Ok(keys.iter().map(|key| STANDARD.encode(key.sign(domain, &bytes))).collect())
     };
-    let (operator_signatures, grant_signatures) =
-        (signed(OPERATORS, operators)?, signed(GRANT, grant)?);
+    let operator_signatures = signed(OPERATORS, operators)?;
+    let grant_signatures = signed(GRANT, grant)?;
     let changes = operators.is_some();
     let takeover = Takeover { to_sign, operators: operator_signatures, grant: grant_signatures };
     admin.claim(&ClaimRequest::TakeOver(takeover)).await?;

@@ -110,7 +110,8 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
 /// Reports a join's progress until the node is serving. With `keeps_retrying`, failures are not fatal,
 /// because an automatic join keeps retrying.
 async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<(), String> {
-    let (mut reported, mut caught_up) = (None, None);
+    let mut reported = None;
+    let mut caught_up = None;
     loop {
         let node = admin.node().await?;
         // Track how long the node has been a caught-up Raft learner, so that the wait can time out:

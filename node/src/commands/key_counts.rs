@@ -17,8 +17,8 @@ pub(super) struct KeyCounts {
 
 impl KeyCounts {
     pub(super) fn count(records: &impl Records) -> Result<Self, StateReadError> {
-        let (mut key_counts, mut page) =
-            (Self::default(), view::all_keys(records, None, PAGE_SIZE)?);
+        let mut key_counts = Self::default();
+        let mut page = view::all_keys(records, None, PAGE_SIZE)?;
         while !page.is_empty() {
             for key in page.iter().filter(|key| key.namespace != Namespace::SYSTEM) {
                 key_counts.keys += 1;

@@ -148,7 +148,8 @@ pub(super) async fn request_token(
     };
     let (statement, signatures) = collect(&request, keys, file).map_err(text)?;
     let reason = share_reason(file, reason).map_err(text)?;
-    let (count, threshold) = (signatures.0.len() / SIGNATURE_BYTES, operators.threshold);
+    let count = signatures.0.len() / SIGNATURE_BYTES;
+    let threshold = operators.threshold;
     if count < usize::from(threshold) {
         let advice = match file {
             Some(file) => format!(

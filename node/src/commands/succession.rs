@@ -257,8 +257,8 @@ impl Signers {
     ) -> Result<Member, String> {
         let (cluster, pinned) = trust_root(records)?;
         let statement = member_statement(&cluster, &config.name, keys);
-        let (operators, bytes) =
-            (cli::kit::operator_keys(&self.operator_keys).map_err(text)?, statement.to_bytes());
+        let operators = cli::kit::operator_keys(&self.operator_keys).map_err(text)?;
+        let bytes = statement.to_bytes();
         let mut signatures =
             cli::signed_file::sign_member(&statement, &operators, self.change.as_deref())
                 .map_err(text)?;
@@ -359,7 +359,8 @@ pub(crate) fn seed_replica(
     if let Some(leaves) = leaves {
         print_stderr(format_args!("copying the audit log"));
         for missing in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
-            let (first, last) = (missing.start, missing.end - 1);
+            let first = missing.start;
+            let last = missing.end - 1;
             print_stderr(format_args!(
                 "leaves {first} to {last} are not copied: they are missing or damaged, or do not \
                  fit on the disk"

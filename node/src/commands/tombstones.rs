@@ -57,8 +57,8 @@ pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombston
             }
             None => tombstone.deactivated.then_some(Phase::Deactivated),
         };
-        let (version, still_processes) =
-            (tombstone.version.map(Version), tombstone.still_processes);
+        let version = tombstone.version.map(Version);
+        let still_processes = tombstone.still_processes;
         let destroyed_at = tombstone.destroyed_at.map(|at| Time(at.0));
         Some(Tombstone { key, version, forbidden, final_phase, still_processes, destroyed_at })
     });
@@ -79,7 +79,8 @@ pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombston
 /// too new for this program. Warns if the list or the backup is too old to represent compromised
 /// keys, which are then restored as merely disabled.
 fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result<(), String> {
-    let (version, newest) = (list.version.unwrap_or(1), wire::Tombstones::VERSION);
+    let version = list.version.unwrap_or(1);
+    let newest = wire::Tombstones::VERSION;
     if version > newest {
         return Err(format!(
             "the list has version {version}, and this program reads up to {newest}: use a newer program"

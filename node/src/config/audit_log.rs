@@ -67,8 +67,8 @@ pub(super) fn read<'a>(
     root: &mut Section<'a>,
     proxy: Option<Proxy>,
 ) -> AuditConfig {
-    let (mut section, defaults) =
-        (reader.section(root, "audit", false), AuditLogOptions::default());
+    let mut section = reader.section(root, "audit", false);
+    let defaults = AuditLogOptions::default();
     let name = reader.optional(&mut section, "name", |text| {
         let is_valid = merkle_log::is_name(text) && text.len() <= 128;
         is_valid

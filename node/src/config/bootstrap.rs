@@ -65,7 +65,8 @@ pub(super) fn read<'a>(
     };
     let (names, addresses) = names.zip(addresses)?;
     if names.len() != addresses.len() {
-        let (names, addresses) = (names.len(), addresses.len());
+        let names = names.len();
+        let addresses = addresses.len();
         let reason = format!(
             "[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
                  lists must have the same length"

@@ -140,7 +140,8 @@ impl<'a> ConfigReader<'a> {
             DeValue::String(text) => text.to_string(),
             DeValue::Integer(number) => number.to_string(),
             other => {
-                let (path, actual_type) = (section.path(key), other.type_str());
+                let path = section.path(key);
+                let actual_type = other.type_str();
                 self.add_error(line, format!("{path}: expected a string, got {actual_type}"));
                 return None;
             }
@@ -179,7 +180,8 @@ impl<'a> ConfigReader<'a> {
         if let DeValue::Boolean(flag) = value.get_ref() {
             return *flag;
         }
-        let (line, path) = (self.line_of(value.span().start), section.path(key));
+        let line = self.line_of(value.span().start);
+        let path = section.path(key);
         self.add_error(line, format!("{path} must be true or false"));
         false
     }
@@ -205,7 +207,8 @@ impl<'a> ConfigReader<'a> {
                 return None;
             }
         };
-        let (mut list, mut all) = (Vec::new(), true);
+        let mut list = Vec::new();
+        let mut all = true;
         for entry in entries {
             let parsed = match entry.get_ref() {
                 DeValue::String(text) => parse(text),
@@ -250,7 +253,8 @@ impl<'a> ConfigReader<'a> {
         let entries: Vec<_> = match value.get_ref() {
             DeValue::Table(table) => table.iter().collect(),
             other => {
-                let (line, actual_type) = (self.line_of(value.span().start), other.type_str());
+                let line = self.line_of(value.span().start);
+                let actual_type = other.type_str();
                 self.add_error(
                     line,
                     format!("{}: expected a table, got {actual_type}", section.path(key)),
@@ -268,7 +272,8 @@ impl<'a> ConfigReader<'a> {
                         || name.get_ref().contains(['=', '\0'])
                         || text.contains('\0') =>
                 {
-                    let (line, path) = (self.line_of(value.span().start), section.path(key));
+                    let line = self.line_of(value.span().start);
+                    let path = section.path(key);
                     self.add_error(
                         line,
                         format!("{path}: no variable can have this name and value"),
@@ -278,7 +283,8 @@ impl<'a> ConfigReader<'a> {
                     strings.insert(name.get_ref().to_string(), text.to_string());
                 }
                 other => {
-                    let (line, actual_type) = (self.line_of(value.span().start), other.type_str());
+                    let line = self.line_of(value.span().start);
+                    let actual_type = other.type_str();
                     let path = section.path(key);
                     let name = name.get_ref();
                     self.add_error(

@@ -111,7 +111,8 @@ async fn handle_claim(
             let after = operators(&keys, threshold)?;
             let TakeoverStatements { operators, grant } =
                 takeover.prepare(after, renew_grant).await?;
-            let (operators, grant) = (operators.map(encode), grant.map(encode));
+            let operators = operators.map(encode);
+            let grant = grant.map(encode);
             Ok(ClaimResponse::ToSign(ToSign { operators, grant }))
         }
         ClaimRequest::TakeOver(Takeover { to_sign, operators, grant }) => {

@@ -52,7 +52,8 @@ pub(super) async fn assemble(
     listener: TcpListener,
 ) -> Result<AssembledNode, ServerError> {
     let local = local_membership(&start_mode, node);
-    let (phase, node_id) = ("recovering", Some(local.node.0));
+    let phase = "recovering";
+    let node_id = Some(local.node.0);
     node.stage.send_replace(LifecycleState { phase, node_id, ..LifecycleState::default() });
 
     let roster = Roster::new(local.node, local.pinned.clone(), local.seeds.clone());
@@ -78,7 +79,8 @@ pub(super) async fn assemble(
             None => node.dir.write(&local)?,
             Some(before) => {
                 let kept = node.dir.replace_member(before, &local)?;
-                let (was, kept) = (before.node, kept.display());
+                let was = before.node;
+                let kept = kept.display();
                 info!(%was, %kept, "moved the replaced member's data aside");
             }
         }
@@ -217,7 +219,8 @@ fn serve_peers(
     service: Arc<PeerRouter>,
 ) -> std::io::Result<ListenerTask> {
     service.serve_raft(recovered.handler());
-    let (stop, listener) = (CancellationToken::new(), listener.into_std()?);
+    let stop = CancellationToken::new();
+    let listener = listener.into_std()?;
     let stopped = stop.clone();
     let task = recovered.runtime().spawn(async move {
         match TcpListener::from_std(listener) {

@@ -96,7 +96,8 @@ async fn discover_cluster(
     // Stop the peer listener when this future completes or is dropped.
     let _stop_guard = stop.clone().drop_guard();
     let serving = tokio::spawn({
-        let (peers, stop) = (peers.clone(), stop.clone());
+        let peers = peers.clone();
+        let stop = stop.clone();
         async move { peers.serve(listener, Arc::new(greeting_server), stop).await }
     });
     let volume = if returning { VolumeState::Returning } else { VolumeState::Empty };

@@ -51,7 +51,8 @@ pub(super) fn read(
                 let path = path.to_path_buf();
                 move |source| BootstrapFileError::Operators { path, source }
             };
-            let (operators, grant) = (&files.operators_file, &files.grant_file);
+            let operators = &files.operators_file;
+            let grant = &files.grant_file;
             let OperatorsFile { threshold, operators: keys } =
                 OperatorsFile::parse(&file("operators_file", operators)?)
                     .map_err(to_error(operators))?;
@@ -114,7 +115,8 @@ pub(super) fn write_token(token: &str, path: &Path) -> Result<(), BootstrapFileE
         io::Write::write_all(&mut file, token.as_bytes())?;
         file.sync_all()
     };
-    let (key, path) = ("token_file", path.to_path_buf());
+    let key = "token_file";
+    let path = path.to_path_buf();
     write().map_err(|error| BootstrapFileError::File {
         key,
         path: path.clone(),

@@ -48,8 +48,8 @@ impl DescriptorBudget {
             return Err(TooFewDescriptors { limit, required: MIN_DESCRIPTORS });
         }
         let shared = limit - reserve(limit);
-        let (full, api) =
-            (transport::Options::default(), gateway::listener::ServeOptions::default());
+        let full = transport::Options::default();
+        let api = gateway::listener::ServeOptions::default();
         let handshakes = (shared / 12).min(full.handshakes_max);
         let unauthenticated = (shared / 20).min(full.non_members_max);
         let metrics = (shared / 20).min(64);

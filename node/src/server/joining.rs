@@ -30,8 +30,8 @@ pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> 
     .await;
     match admitted {
         Ok(admitted) => {
-            let (admitted, before) =
-                (Box::new(admitted), node.replaced_membership.clone().map(Box::new));
+            let admitted = Box::new(admitted);
+            let before = node.replaced_membership.clone().map(Box::new);
             Some(StartMode::Join { admitted, before })
         }
         Err(error) => {

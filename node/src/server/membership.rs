@@ -37,7 +37,8 @@ pub(super) async fn wait_for_membership(
     requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
 ) -> Result<Option<StartMode>, ServerError> {
-    let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
+    let kind = slot::kind(&node.config);
+    let stage = node.stage.subscribe();
     let startup_api = StartupApi {
         name: node.config.name.clone(),
         kind,
@@ -77,7 +78,8 @@ async fn wait_for_start_mode(
             ),
         }
     }
-    let (mut prepared, mut next) = (None, None);
+    let mut prepared = None;
+    let mut next = None;
     let automatic = bootstrap_or_join(node, peers);
     tokio::pin!(automatic);
     loop {
@@ -127,7 +129,8 @@ async fn wait_for_start_mode(
             AdminRequest::Bootstrap(bootstrap_request, reply) => {
                 match bootstrap_cluster(node, prepared.as_ref(), &bootstrap_request).await {
                     Ok(plan) => {
-                        let (plan, reply) = (Box::new(plan), Some(reply));
+                        let plan = Box::new(plan);
+                        let reply = Some(reply);
                         let minting = bootstrap_request.minting.unwrap_or(Minting::Within);
                         return Some(StartMode::Bootstrap { plan, minting, reply });
                     }
@@ -193,7 +196,8 @@ async fn bootstrap_cluster(
 ) -> Result<BootstrapPlan, AdminError> {
     let prepared = prepared.ok_or_else(|| AdminError::new("nothing was prepared to be signed"))?;
     let operators = operators(&request.operators, request.threshold)?;
-    let (signatures, newcomer) = (signatures(&request.signatures)?, node.joining_node(false));
+    let signatures = signatures(&request.signatures)?;
+    let newcomer = node.joining_node(false);
     let plan = cluster_service::plan_bootstrap(
         &node.environment,
         &node.slot,

@@ -122,7 +122,8 @@ pub(super) async fn open(
     };
     let (stage, stage_receiver) =
         watch::channel(initial_state(&config, local.as_ref(), lost.as_ref()));
-    let (name, unattended) = (config.name.clone(), config.is_unattended());
+    let name = config.name.clone();
+    let unattended = config.is_unattended();
     let admin = AdminState {
         name,
         fingerprint,
@@ -140,7 +141,8 @@ pub(super) async fn open(
                 .boxed(),
         );
     }
-    let (dir, environment) = (Arc::new(dir), Environment::system());
+    let dir = Arc::new(dir);
+    let environment = Environment::system();
     let node = NodeContext {
         config,
         dir,

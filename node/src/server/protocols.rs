@@ -38,7 +38,8 @@ pub(super) fn serve(
     kmip: Option<ReservedPort>,
     vault: Option<ReservedPort>,
 ) -> Result<Vec<ListenerTask>, ServerError> {
-    let (mut tasks, callers) = (Vec::new(), Arc::new(gateway.clone()));
+    let mut tasks = Vec::new();
+    let callers = Arc::new(gateway.clone());
     if let Some((port, config)) = aws.zip(node.config.aws.as_ref()) {
         let options = ServeOptions {
             idle_timeout: node.config.api_idle_timeout,

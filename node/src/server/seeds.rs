@@ -35,8 +35,8 @@ pub(super) async fn sync_node_file(
         }
         if let Some(seeds) = members.filter(changed) {
             let pinned = pinned.as_ref().clone();
-            let (dir, fresh) =
-                (Arc::clone(&dir), LocalMembership { pinned, seeds, ..local.clone() });
+            let dir = Arc::clone(&dir);
+            let fresh = LocalMembership { pinned, seeds, ..local.clone() };
             let written = tokio::task::spawn_blocking(move || dir.write(&fresh).map(|()| fresh));
             match written.await {
                 Ok(Ok(fresh)) => local = fresh,

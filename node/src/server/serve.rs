@@ -65,7 +65,8 @@ pub(super) fn serve(
     let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
     let cluster_tasks = cluster.run(&options(node, node.dir.old_replicas(local)), &stop_receiver);
 
-    let (mut tasks, tasks_stop) = (JoinSet::new(), CancellationToken::new());
+    let mut tasks = JoinSet::new();
+    let tasks_stop = CancellationToken::new();
     // Tasks are boxed, so that Tokio's task code is compiled once for all of them.
     let until_stopped = |task: BoxFuture<'static, ()>| {
         tasks_stop.clone().run_until_cancelled_owned(task).map(drop).boxed()
@@ -76,7 +77,8 @@ pub(super) fn serve(
     };
     let audit_tasks = member.audit.clone().run_background_tasks(Box::new(warn));
     tasks.spawn(until_stopped(audit_tasks.boxed()));
-    let (roster, dir) = (Arc::clone(roster), Arc::clone(&node.dir));
+    let roster = Arc::clone(roster);
+    let dir = Arc::clone(&node.dir);
     tasks.spawn(
         seeds::sync_node_file(cluster.clone(), roster, dir, local.clone(), tasks_stop.clone())
             .boxed(),
@@ -107,12 +109,15 @@ pub(super) fn serve(
     tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
     tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
     if node.config.tls.is_none() {
-        let (certificates, stop) = (cluster.certificates.clone(), tasks_stop.clone());
-        let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
+        let certificates = cluster.certificates.clone();
+        let stop = tasks_stop.clone();
+        let files = node.dir.certificate();
+        let certificate = node.certificate.clone();
         tasks.spawn(certificate::install_issued(certificates, files, certificate, stop).boxed());
     }
     let mut listeners = protocols::serve(node, gateway, aws, kmip, vault)?;
-    let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
+    let stop = CancellationToken::new();
+    let requests = gateway.dispatcher().clone();
     let tls = node.certificate.server_config(move || requests.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {

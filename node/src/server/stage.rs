@@ -21,7 +21,8 @@ pub(super) async fn publish_status(
     stage: watch::Sender<LifecycleState>,
     stop: CancellationToken,
 ) {
-    let (mut leader, started_at) = (cluster.leadership.watch(), Instant::now());
+    let mut leader = cluster.leadership.watch();
+    let started_at = Instant::now();
     loop {
         let health = cluster.condition.health();
         let phase = match health.phase {

@@ -69,7 +69,8 @@ async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> 
 async fn client_certificate_is_optional_but_needs_its_private_key() {
     let server = ApiCertificate::self_signed("n1").unwrap();
     let tls = server.server_config(|| true).unwrap();
-    let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let own = KeyPair::generate().unwrap();
+    let other = KeyPair::generate().unwrap();
     for version in [&TLS12, &TLS13] {
         assert_eq!(received(tls(), &client(&server, version, None)).await, Some(0));
         for is_unusual in [false, true] {
@@ -84,7 +85,8 @@ async fn client_certificate_is_optional_but_needs_its_private_key() {
 
 #[tokio::test]
 async fn session_resumption_does_not_skip_the_certificate_request() {
-    let (server, key) = (ApiCertificate::self_signed("n1").unwrap(), KeyPair::generate().unwrap());
+    let server = ApiCertificate::self_signed("n1").unwrap();
+    let key = KeyPair::generate().unwrap();
     for version in [&TLS12, &TLS13] {
         let wants_certificates = AtomicBool::new(false);
         let tls = server.server_config(|| wants_certificates.load(Relaxed)).unwrap();

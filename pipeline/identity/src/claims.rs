@@ -23,7 +23,8 @@ pub(crate) fn identity(
     if !json::strings(&claims["aud"]).any(|audience| rules.audiences.contains(audience)) {
         return Err(CredentialError::Audience);
     }
-    let (issued_at, expires_at) = (time(claims, "iat")?, time(claims, "exp")?);
+    let issued_at = time(claims, "iat")?;
+    let expires_at = time(claims, "exp")?;
     let begins_at =
         claims.get("nbf").map_or(Ok(issued_at), |_| time(claims, "nbf"))?.max(issued_at);
     let valid_from = Time(begins_at.0.saturating_sub(LEEWAY.0));

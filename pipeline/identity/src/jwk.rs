@@ -98,7 +98,8 @@ pub fn write_key(key: &JwtKey) -> Value {
 
 /// Returns a hash of the whole key, including its `kid` and algorithm.
 pub fn fingerprint(key: &JwtKey) -> [u8; 16] {
-    let (algorithm, kid) = (key.algorithm.to_string(), key.kid.as_deref());
+    let algorithm = key.algorithm.to_string();
+    let kid = key.kid.as_deref();
     let mut digest = Sha256::new();
     let parts = [algorithm.as_bytes(), &key.public, &key.exponent];
     for part in parts.into_iter().chain(kid.map(str::as_bytes)) {
@@ -147,7 +148,8 @@ fn rsa(jwk: &Value) -> Result<(Vec<u8>, Vec<u8>), IssuerConfigError> {
         number.first().map_or(0, |first| 8 * number.len() - first.leading_zeros() as usize)
     };
     let is_odd = |number: &[u8]| number.last().is_some_and(|last| last % 2 == 1);
-    let (modulus, exponent) = (number("n")?, number("e")?);
+    let modulus = number("n")?;
+    let exponent = number("e")?;
     if !(2048..=4096).contains(&bits(&modulus)) {
         return Err(IssuerConfigError::RsaBits(bits(&modulus)));
     }

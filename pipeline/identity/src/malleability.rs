@@ -68,7 +68,8 @@ fn negated(order: &[u8], s: &[u8]) -> Option<Vec<u8>> {
     if s.is_empty() || (s.len(), s) >= (order.len(), order) {
         return None;
     }
-    let (mut difference, mut borrow) = (order.to_vec(), false);
+    let mut difference = order.to_vec();
+    let mut borrow = false;
     let subtrahend = s.iter().rev().chain(std::iter::repeat(&0));
     for (byte, less) in difference.iter_mut().rev().zip(subtrahend) {
         (*byte, borrow) = byte.borrowing_sub(*less, borrow);

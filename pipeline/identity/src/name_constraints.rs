@@ -147,6 +147,7 @@ fn email_matches(address: &str, base: &str) -> Option<bool> {
 /// other must match exactly.
 fn host_matches(host: &str, base: &str) -> Option<bool> {
     let is_name = DnsName::try_from(host).is_ok() && !host.ends_with('.');
-    let (host, base) = (host.to_ascii_lowercase(), base.to_ascii_lowercase());
+    let host = host.to_ascii_lowercase();
+    let base = base.to_ascii_lowercase();
     is_name.then(|| if base.starts_with('.') { host.ends_with(&base) } else { host == base })
 }

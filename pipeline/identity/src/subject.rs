@@ -48,7 +48,8 @@ pub(crate) fn groups_of(
 pub(crate) fn validate_groups(mut groups: Vec<String>) -> Result<Vec<String>, CredentialError> {
     groups.sort_unstable();
     groups.dedup();
-    let (count, bytes) = (groups.len(), groups.iter().map(String::len).sum());
+    let count = groups.len();
+    let bytes = groups.iter().map(String::len).sum();
     if count > GROUPS_MAX || bytes > GROUPS_BYTES_MAX {
         return Err(CredentialError::TooManyGroups { count, bytes });
     }

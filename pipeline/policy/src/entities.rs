@@ -164,7 +164,8 @@ fn key(namespace: &NamespaceFacts<'_>, name: &KeyName, key: Option<&KeyFacts<'_>
         ("protection", key.map_or("", |key| key.protection.as_str()).into()),
         ("created_at", datetime(key.map_or(Time(0), |key| key.created_at))),
     ];
-    let (ancestors, none) = ([namespace_uid(namespace), cluster()], BTreeMap::new());
+    let ancestors = [namespace_uid(namespace), cluster()];
+    let none = BTreeMap::new();
     let labels = key.map_or(&none, |key| key.labels);
     entity(EntityKind::Resource(ScopeLevel::Key).uid(&id), attributes, ancestors, labels)
 }

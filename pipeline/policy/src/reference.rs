@@ -70,8 +70,9 @@ fn authorize<'a>(
     effect: ast::Effect,
 ) -> (bool, DeterminingPolicies<'a>) {
     let is_forbid = effect == ast::Effect::Forbid;
-    let (mut set, mut owners, mut deciding) =
-        (PolicySet::new(), HashMap::new(), DeterminingPolicies::new());
+    let mut set = PolicySet::new();
+    let mut owners = HashMap::new();
+    let mut deciding = DeterminingPolicies::new();
     for (level, rules) in query.scopes() {
         let is_in_force = if is_forbid {
             !is_exempt(query, level)

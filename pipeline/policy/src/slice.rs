@@ -30,7 +30,8 @@ pub(crate) fn decide_by_cedar(query: &AccessQuery<'_>) -> Verdict {
 /// Returns the policies that apply to a request without running Cedar's evaluator: those with a
 /// matching statement that has no conditions, and those that deny because they cannot be parsed.
 pub(crate) fn unconditional_matches(query: &AccessQuery<'_>) -> MatchSet {
-    let (mut entries, mut erred) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut erred = 0;
     for (level, rules) in query.scopes() {
         for (policy, item) in rules.policies().iter().enumerate() {
             if item.blocks(query.right) {
@@ -67,7 +68,8 @@ struct StatementIndex {
 
 impl Slice {
     pub(crate) fn new(query: &AccessQuery<'_>, is_wanted: impl Fn(&Statement) -> bool) -> Self {
-        let (mut statements, mut needs) = (Vec::new(), EvaluationNeeds::default());
+        let mut statements = Vec::new();
+        let mut needs = EvaluationNeeds::default();
         for (level, rules) in query.scopes() {
             for (policy, item) in rules.policies().iter().enumerate() {
                 for (statement, item) in item.statements().iter().enumerate() {
@@ -97,7 +99,8 @@ impl Slice {
         known: &MatchSet,
         entities: impl FnOnce() -> Arc<RequestEntities>,
     ) -> MatchSet {
-        let (mut entries, mut erred) = (known.entries.clone(), known.erred);
+        let mut entries = known.entries.clone();
+        let mut erred = known.erred;
         if self.statements.is_empty() {
             return MatchSet::new(entries, erred);
         }

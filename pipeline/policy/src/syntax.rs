@@ -123,7 +123,8 @@ fn check_nesting(text: &[u8]) -> Result<(), PolicyDiagnostic> {
         all: u8,
     }
     let is_word = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_';
-    let (mut outer, mut current) = (Vec::new(), IsNesting::default());
+    let mut outer = Vec::new();
+    let mut current = IsNesting::default();
     let mut at = 0;
     while let Some(rest @ [first, ..]) = text.get(at..) {
         let mut length = 1;

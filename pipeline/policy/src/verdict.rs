@@ -39,7 +39,8 @@ impl MatchSet {
         // to evaluate, the failure sorts first and is kept.
         entries.sort_unstable();
         entries.dedup_by_key(|item| (item.level, item.policy, item.kind == MatchKind::Permits));
-        let (mut permits, mut forbids) = ([false; 3], [false; 3]);
+        let mut permits = [false; 3];
+        let mut forbids = [false; 3];
         for item in &entries {
             match item.kind {
                 MatchKind::Permits => permits[item.level as usize] = true,
@@ -90,13 +91,15 @@ impl Verdict {
     ) -> Self {
         let is_access_control = query.right.is_access_control();
         let is_policy_only = query.is_policy_only();
-        let (mut permits, mut forbids) = ([false; 3], [false; 3]);
+        let mut permits = [false; 3];
+        let mut forbids = [false; 3];
         let mut matches = [None, None, None];
         // The loop visits the cluster, the namespace and the key in that order. At the start of
         // each iteration, `roles` holds the caller's roles from the levels already visited.
         let mut roles = Roles::default();
         for level in LEVELS.into_iter().filter(|level| *level <= query.resource.level()) {
-            let (at, rules) = (level as usize, query.rules_at(level));
+            let at = level as usize;
+            let rules = query.rules_at(level);
             if let Some(outcome) = &outcome {
                 let is_exempt =
                     is_access_control && (query.is_recovery || roles.contains(TokenRole::Admin));

@@ -112,8 +112,9 @@ impl<W> BatchQueue<W> {
         let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
         let count = self.pending.len().min(RECORDS_MAX);
         batch.uses.reserve_exact(count);
-        let (mut positions, mut waiters, mut bytes) =
-            (BTreeMap::new(), Vec::with_capacity(count), 0);
+        let mut positions = BTreeMap::new();
+        let mut waiters = Vec::with_capacity(count);
+        let mut bytes = 0;
         let mut read_sets = Vec::new();
         while waiters.len() < RECORDS_MAX
             && bytes < BYTES_MAX
@@ -189,7 +190,8 @@ pub(crate) mod tests {
             basis: None,
         };
         let (decided_at, versions, aad, again) = Default::default();
-        let (operation, intent) = (OperationId([0; 16]), IntendedOutcome::Release);
+        let operation = OperationId([0; 16]);
+        let intent = IntendedOutcome::Release;
         let entry = AuditedOperation {
             operation,
             attribution,

@@ -69,7 +69,8 @@ impl AuditCommitter {
     pub(crate) fn new(replica: Replica, environment: Environment, node: NodeId) -> Arc<Self> {
         let recent = Arc::<RecentOperations>::default();
         replica.subscribe(recent.clone());
-        let (queue, units) = (BatchQueue::new(0).into(), Semaphore::new(CAPACITY_UNITS));
+        let queue = BatchQueue::new(0).into();
+        let units = Semaphore::new(CAPACITY_UNITS);
         Arc::new(Self {
             replica,
             environment,
@@ -143,7 +144,8 @@ impl AuditCommitter {
         mut record: AuditRecord,
         returns_result: bool,
     ) -> Result<oneshot::Receiver<CommitResult>, Error> {
-        let (operation, attempt) = (record.entry.operation, record.entry.attribution.attempt);
+        let operation = record.entry.operation;
+        let attempt = record.entry.attribution.attempt;
         let mut checked = 0;
         loop {
             let completed = self.completed.notified();
@@ -224,7 +226,8 @@ impl AuditCommitter {
     }
 
     fn start_batch_if_ready(self: &Arc<Self>, mut queue: MutexGuard<'_, BatchQueue<Waiter>>) {
-        let (is_claimed, term) = (queue.claim_batch(), queue.term);
+        let is_claimed = queue.claim_batch();
+        let term = queue.term;
         PENDING.set(queue.pending.len());
         IN_FLIGHT.set(queue.in_flight.len());
         let is_busy = queue.is_busy();
@@ -288,8 +291,9 @@ impl AuditCommitter {
     }
 
     async fn propose(&self, term: u64, batch: Uses) -> Result<CommitVerdicts, Error> {
-        let (at, operation, by) =
-            (self.timestamp().await?, self.environment.new_operation_id()?, Principal::Cluster);
+        let at = self.timestamp().await?;
+        let operation = self.environment.new_operation_id()?;
+        let by = Principal::Cluster;
         let command = Command {
             at,
             operation,

@@ -124,7 +124,8 @@ mod tests {
 
     #[test]
     fn denials_have_a_leaf_each_up_to_a_rate_and_reads_wait_a_minute() {
-        let (counts, by) = (RequestCounters::default(), Principal::Cluster);
+        let counts = RequestCounters::default();
+        let by = Principal::Cluster;
         assert_eq!((0..2_000).filter(|ms| counts.denial_has_leaf(&by, Time(*ms))).count(), 200);
         counts.count_for_caller(by.clone(), Action::ShowKey, RequestCounters::READ, Time(0));
         counts.count_for_caller(by, Action::Encrypt, "forbidden", Time(0));

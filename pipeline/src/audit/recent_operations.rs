@@ -100,7 +100,8 @@ impl RecentOperations {
     /// retried, if the files are readable.
     pub(crate) fn load(&self, files: &AuditFiles) {
         let gap = self.window().incomplete_since;
-        let (mut covered, mut later) = (0, None);
+        let mut covered = 0;
+        let mut later = None;
         for batch in files.batches(files.retained_range()).rev() {
             let Ok(batch) = batch else { return };
             let headers: Vec<_> = batch

@@ -80,10 +80,15 @@ mod tests {
     const NOW: Time = Time(10_000);
 
     fn accepts(change: impl FnOnce(&mut ReadSet, &mut AuditedOperation)) -> bool {
-        let (key, version) = (KeyId([1; 16]), Version(1));
+        let key = KeyId([1; 16]);
+        let version = Version(1);
         let AuditRecord { read_set, mut entry } =
             record(vec![ReadSetEntry::Version { key, version, revision: Revision(1) }]);
-        let (items, failed, protected, bytes, protected_bytes) = (1, 0, 1, 0, 0);
+        let items = 1;
+        let failed = 0;
+        let protected = 1;
+        let bytes = 0;
+        let protected_bytes = 0;
         entry.versions =
             vec![VersionUse { key, version, items, failed, protected, bytes, protected_bytes }];
         entry.decided_at = Some(NOW.plus(CLOCK_LEAD_MAX));

@@ -356,7 +356,8 @@ impl Authenticator<'_> {
         check: &dyn Fn(&IssuerBody) -> Option<VerificationResult>,
         digests: &dyn Fn() -> Vec<[u8; 32]>,
     ) -> Result<VerifiedCredential, AuthenticationFailure> {
-        let (records, mut failure) = (self.view.untracked(), AuthenticationFailure::Unknown);
+        let records = self.view.untracked();
+        let mut failure = AuthenticationFailure::Unknown;
         for issuer in view::issuers(&records)? {
             let body = self.cache.issuer(&records, &issuer)?;
             match check(&body) {

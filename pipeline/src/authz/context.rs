@@ -333,7 +333,8 @@ impl<'a> AuthorizationContext<'a> {
         right: Right,
         context: Context<'_>,
     ) -> Result<(bool, AttributeSet), Error> {
-        let (mut checks, mut mentions) = (self.checks.borrow_mut(), AttributeSet::default());
+        let mut checks = self.checks.borrow_mut();
+        let mut mentions = AttributeSet::default();
         for caller in self.caller.with_ancestors() {
             let verdict = self.verdict(resource, caller, right, context);
             mentions = mentions | verdict.mentions;

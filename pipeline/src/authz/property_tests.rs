@@ -166,7 +166,8 @@ impl Event {
             Self::IssuerKeys { are_new } => {
                 let Issuer { name, configured, .. } =
                     view::issuer(&world.records, &name("idp")).unwrap()?;
-                let (keys, by) = (are_new.then(|| vec![issuer_key(2)]), NodeId(1));
+                let keys = are_new.then(|| vec![issuer_key(2)]);
+                let by = NodeId(1);
                 NoteKeys { name, configured, keys, fetch: JwksFetchAttempt { by, error: None } }
                     .into()
             }
@@ -187,7 +188,8 @@ fn policy(scope: usize) -> Change {
     let [team, other] = ["team", "other"].map(|it| Scope::Namespace(namespace(it)));
     let scope = [Scope::Cluster, team, key_scope("k"), other, key_scope("second")][scope].clone();
     let text = r#"forbid (principal, action == Action::"sign", resource);"#.into();
-    let (id, description) = (name("p"), String::new());
+    let id = name("p");
+    let description = String::new();
     PutPolicy {
         scope,
         id,
@@ -266,7 +268,8 @@ fn commit(
         return verdicts.each == [CommitVerdict::Stands];
     }
     let patch = KeyPatch { description: Some("changed".into()), ..KeyPatch::default() };
-    let (by, change) = (read_set.by.clone(), UpdateKey { target: target("k"), patch });
+    let by = read_set.by.clone();
+    let change = UpdateKey { target: target("k"), patch };
     let attribution = Attribution { basis: Some(Box::new(read_set)), ..attribution };
     match world.run(by, Some(attribution), change.into()) {
         Ok(_) => true,
@@ -305,7 +308,8 @@ impl CaseRunner {
 
 #[test]
 fn a_decision_is_invalidated_exactly_when_its_read_set_changed() {
-    let (first, cache) = (World::new(), AuthorizationCache::default());
+    let first = World::new();
+    let cache = AuthorizationCache::default();
     let runner = std::sync::Mutex::new(CaseRunner {
         initial_world: first,
         cache,

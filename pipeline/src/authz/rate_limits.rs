@@ -37,8 +37,8 @@ impl RateLimiter {
             (quotas.changes_per_second.filter(|_| !is_exempt()), "changes_per_second")
         };
         let Some(quota) = quota else { return Ok(()) };
-        let (now, mut buckets) =
-            (now.0 * 1_000, self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let now = now.0 * 1_000;
+        let mut buckets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let empty_at = buckets.entry((namespace.clone(), is_operation)).or_default();
         let next_empty_at = MICROS_PER_SECOND
             .checked_div(quota.into())

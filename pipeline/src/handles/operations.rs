@@ -224,7 +224,8 @@ impl CryptoOperations {
                 }
                 Ok(())
             });
-            let (caller, scope) = (Arc::clone(authz.caller()), authz.resource().scope.clone());
+            let caller = Arc::clone(authz.caller());
+            let scope = authz.resource().scope.clone();
             if outcome.is_ok() {
                 requests.notice_first_token(view, &caller);
             }

@@ -309,7 +309,8 @@ impl CallerRequests {
         request: &'a RequestContext,
         progress: &mut RequestProgress,
     ) -> Result<AuthorizationContext<'a>, Error> {
-        let (cache, source) = (&self.shared.cache, SourceCheck::At(request.origin.source));
+        let cache = &self.shared.cache;
+        let source = SourceCheck::At(request.origin.source);
         let caller = match (Authenticator { cache, view, source }).authenticate(&request.credential)
         {
             Ok(caller) => Arc::new(caller),
@@ -338,7 +339,8 @@ impl CallerRequests {
         source: Option<IpAddr>,
         now: Time,
     ) -> Option<Principal> {
-        let (cache, source) = (&self.shared.cache, SourceCheck::At(source));
+        let cache = &self.shared.cache;
+        let source = SourceCheck::At(source);
         let tracking = &TrackingView::new(view, TrackingMode::Off, now);
         let caller =
             Authenticator { cache, view: tracking, source }.authenticate(credential).ok()?;

@@ -78,8 +78,8 @@ impl SystemChanges {
     /// Loads the recent cryptographic operations from the audit files, unless they are already loaded.
     pub async fn load_recent_operations(&self) {
         if !self.local.knows_recent_operations() {
-            let (recent, files) =
-                (Arc::clone(&self.committer.recent), self.local.replica().audit());
+            let recent = Arc::clone(&self.committer.recent);
+            let files = self.local.replica().audit();
             drop(tokio::task::spawn_blocking(move || recent.load(&files)).await);
         }
     }
@@ -149,7 +149,8 @@ impl SystemChanges {
         attribution: Option<&Attribution>,
         deadline: Instant,
     ) -> Result<Result<Receipt, Reject>, Error> {
-        let (mut at, mut has_synced) = (self.local.now(), false);
+        let mut at = self.local.now();
+        let mut has_synced = false;
         loop {
             match self.propose_at(at, change.clone(), attribution, deadline).await? {
                 Err(Reject::ClockAhead { log }) => {
@@ -180,7 +181,8 @@ impl SystemChanges {
         if let Err(reject) = self.check_format(&change)? {
             return Ok(Err(reject));
         }
-        let (operation, by) = (self.local.environment().new_operation_id()?, Principal::Cluster);
+        let operation = self.local.environment().new_operation_id()?;
+        let by = Principal::Cluster;
         let change_name = change.name();
         let subject = change.subject(&|node| self.local.node_label(node));
         let is_routine = change.is_routine();

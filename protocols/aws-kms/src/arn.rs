@@ -61,7 +61,8 @@ pub(crate) fn parse_principal(account: &AwsAccount, text: &str) -> Option<Princi
 
 #[test]
 fn a_key_is_named_by_id_alias_or_arn() {
-    let (account, id) = (AwsAccount { region: "r".into(), id: 12 }, KeyId([7; 16]));
+    let account = AwsAccount { region: "r".into(), id: 12 };
+    let id = KeyId([7; 16]);
     for (text, expected) in [
         (id.to_uuid(), Some(KeyReference::Id(id))),
         (key_arn(&account, id), Some(KeyReference::Id(id))),

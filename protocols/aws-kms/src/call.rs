@@ -178,7 +178,8 @@ impl Call<'_> {
             });
         match error.service().map(|it| (it, it.detail())) {
             Some((Error::Forbidden, _)) => {
-                let (user, operation) = (self.principal.arn(self.account.id), self.operation.name);
+                let user = self.principal.arn(self.account.id);
+                let operation = self.operation.name;
                 let resource = resource.map(|it| format!(" on resource: {it}")).unwrap_or_default();
                 Code::AccessDenied.with(format!(
                     "User: {user} is not authorized to perform: kms:{operation}{resource}"

@@ -150,7 +150,8 @@ async fn caller_identity(call: &Call<'_>) -> HandlerResult {
         .await;
     }
     call.dispatch(&Authenticate {}).await?;
-    let (principal, account) = (&call.principal, call.account.id);
+    let principal = &call.principal;
+    let account = call.account.id;
     let mut result = XmlResult::new(call.operation.name);
     result.text("Arn", &principal.arn(account));
     result.text("UserId", &principal.to_string());

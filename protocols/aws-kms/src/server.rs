@@ -83,8 +83,8 @@ async fn serve_operation(
     (head, body): (&Parts, Body),
     (client, ids): (&ClientInfo, &RequestIds),
 ) -> Response {
-    let (started_at, target) =
-        (Instant::now(), head.headers.get("x-amz-target").map(HeaderValue::as_bytes));
+    let started_at = Instant::now();
+    let target = head.headers.get("x-amz-target").map(HeaderValue::as_bytes);
     let is_form = head
         .headers
         .get(CONTENT_TYPE)

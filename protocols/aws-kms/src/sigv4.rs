@@ -38,8 +38,9 @@ pub(crate) fn parse(head: &Parts, service: &str) -> Result<Option<SignedRequest>
         found
             .ok_or_else(|| incomplete(format!("Authorization header requires '{name}' parameter.")))
     };
-    let (credential, names, signature) =
-        (parameter("Credential")?, parameter("SignedHeaders")?, parameter("Signature")?);
+    let credential = parameter("Credential")?;
+    let names = parameter("SignedHeaders")?;
+    let signature = parameter("Signature")?;
     let [access_key_id, date, region, signed_service, terminator] =
         credential.split('/').collect::<Vec<_>>()[..]
     else {

@@ -105,7 +105,8 @@ pub(crate) fn describe(algorithm: A, purpose: Purpose) -> Map<String, Value> {
                 .collect(),
         ),
     };
-    let (spec, usage) = (spec_name(algorithm), usage_name(purpose));
+    let spec = spec_name(algorithm);
+    let usage = usage_name(purpose);
     [
         ("KeySpec", spec.into()),
         ("CustomerMasterKeySpec", spec.into()),

@@ -16,8 +16,8 @@ pub(crate) async fn run(session: &mut Session<'_>, request: &Request<'_>) -> Vec
     if let Err(failure) = request.check_options() {
         return vec![request.items[0].response(version, Err(failure))];
     }
-    let (mut responses, mut size) =
-        (Vec::new(), request.response(session.now(), Vec::new()).encoded_len());
+    let mut responses = Vec::new();
+    let mut size = request.response(session.now(), Vec::new()).encoded_len();
     for item in &request.items {
         let result = run_item(session, item).await;
         let has_failed = result.is_err();
@@ -40,8 +40,8 @@ pub(crate) async fn run(session: &mut Session<'_>, request: &Request<'_>) -> Vec
 }
 
 async fn run_item(session: &mut Session<'_>, item: &RequestItem<'_>) -> Result<Vec<Item>, Failure> {
-    let (started_at, operation) =
-        (Instant::now(), Operation::find(item.operation, session.version));
+    let started_at = Instant::now();
+    let operation = Operation::find(item.operation, session.version);
     session.begin_operation();
     let result = match operation {
         _ if item.has_critical_extension => {

@@ -42,7 +42,8 @@ pub(crate) async fn read_message(
     if first != 0x42 {
         return Err(Unreadable::Foreign);
     }
-    let (mut bytes, deadline) = (Zeroizing::new(vec![first]), Instant::now() + MESSAGE_TIMEOUT);
+    let mut bytes = Zeroizing::new(vec![first]);
+    let deadline = Instant::now() + MESSAGE_TIMEOUT;
     let read = async {
         fill(stream, &mut bytes, HEADER_BYTES, deadline).await?;
         let (tag, _, length) = parse_header(*bytes.first_chunk().expect("the header was read"));

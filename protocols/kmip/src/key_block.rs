@@ -63,8 +63,8 @@ pub(crate) fn parse(payload: &Item) -> Result<SuppliedObject<'_>, Failure> {
     let block: &Item = object.required(tag::KEY_BLOCK)?;
     check_uncompressed(block)?;
     let format = block.required(tag::KEY_FORMAT_TYPE)?;
-    let (key_value, wrapping) =
-        (block.child(tag::KEY_VALUE)?, block.optional(tag::KEY_WRAPPING_DATA)?);
+    let key_value = block.child(tag::KEY_VALUE)?;
+    let wrapping = block.optional(tag::KEY_WRAPPING_DATA)?;
     let is_asymmetric =
         matches!(layout.object_type, object_type::PUBLIC_KEY | object_type::PRIVATE_KEY);
     let bytes = match format {
@@ -74,8 +74,8 @@ pub(crate) fn parse(payload: &Item) -> Result<SuppliedObject<'_>, Failure> {
         }
         _ => return Err(unsupported_format()),
     };
-    let (algorithm, bits) =
-        (block.optional(tag::CRYPTOGRAPHIC_ALGORITHM)?, block.optional(tag::CRYPTOGRAPHIC_LENGTH)?);
+    let algorithm = block.optional(tag::CRYPTOGRAPHIC_ALGORITHM)?;
+    let bits = block.optional(tag::CRYPTOGRAPHIC_LENGTH)?;
     Ok(SuppliedObject {
         description: KmipDescription { algorithm, bits, key_format: Some(format), ..description },
         bytes,

@@ -60,7 +60,8 @@ impl<'a> Request<'a> {
         let version = Version::parse(header.required(tag::PROTOCOL_VERSION)?)?;
         let items: Vec<_> =
             message.all(tag::BATCH_ITEM).map(RequestItem::parse).collect::<Result<_, _>>()?;
-        let (count, actual) = (header.required::<usize>(tag::BATCH_COUNT)?, items.len());
+        let count = header.required::<usize>(tag::BATCH_COUNT)?;
+        let actual = items.len();
         if count != actual || !(1..=BATCH_MAX).contains(&count) {
             let message = format!(
                 "Batch Count is {count} for {actual} items; it must match them, and be from 1 to {BATCH_MAX}"

@@ -60,7 +60,8 @@ impl<'a> Session<'a> {
         credential: &'a Credential,
         request: &Request<'a>,
     ) -> Self {
-        let (version, correlation) = (request.version, request.correlation);
+        let version = request.version;
+        let correlation = request.correlation;
         Self {
             gateway,
             client,
@@ -219,7 +220,8 @@ impl<'a> Session<'a> {
         options: RequestOptions,
         handler: impl FnOnce(AdmittedRequest) -> F,
     ) -> Result<T, Failure> {
-        let (gateway, credential) = (self.gateway, Ok(self.credential.clone()));
+        let gateway = self.gateway;
+        let credential = Ok(self.credential.clone());
         let ids = gateway.request_ids(self.correlation.map(str::as_bytes));
         let incoming = IncomingRequest {
             protocol: gateway::Protocol::Kmip,

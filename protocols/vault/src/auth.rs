@@ -19,7 +19,8 @@ const SESSION_TTL: Span = Span::from_hours(1);
 
 /// Logs in with a machine's name and one of its secrets, or with a token's id and its text.
 pub(crate) async fn log_in_with_approle(call: &Call<'_>) -> HandlerResult {
-    let (role, secret) = (required(call, "role_id")?, required(call, "secret_id")?);
+    let role = required(call, "role_id")?;
+    let secret = required(call, "secret_id")?;
     // A token with another id is tried as a machine's secret, so that it fails like any wrong secret.
     let is_token = token_id(&secret).is_some_and(|id| id.to_string() == *role);
     let (method, of) = if is_token {
@@ -35,7 +36,8 @@ pub(crate) async fn log_in_with_approle(call: &Call<'_>) -> HandlerResult {
 /// A configured mount, or else `role`, selects the issuer if one has that name. Otherwise `role` is
 /// ignored, because the roles of the session come from the caller's bindings.
 pub(crate) async fn log_in_with_jwt(call: &Call<'_>, method: LoginMethod) -> HandlerResult {
-    let (role, jwt) = (call.fields.text("role")?, required(call, "jwt")?);
+    let role = call.fields.text("role")?;
+    let jwt = required(call, "jwt")?;
     let mount = call.options.mounts.auth.iter().find(|(mount, _)| mount == call.location.mount);
     let names = mount.map(|(mount, _)| &mount[..]).into_iter().chain([&*role]);
     let issuer = names

@@ -337,7 +337,8 @@ impl KeyContext<'_> {
 
     fn depending_on_key(self, cause: &Error, key: &Key) -> Option<String> {
         use KeyOperation as Op;
-        let (name, kind) = (self.name, type_name(key));
+        let name = self.name;
+        let kind = type_name(key);
         let lacks =
             |key_use: model_types::KeyUse| !key_use.is_supported_by(key.algorithm, key.purpose);
         let is_export_limit = |limit: &_| *cause == Error::export_not_allowed(&key.name, *limit);

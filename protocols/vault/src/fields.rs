@@ -57,7 +57,8 @@ impl<'a> Fields<'a> {
         }
         // The parser's message could quote a secret.
         let fields: Option<Self> = serde_json::from_slice(body).map_err(|error| {
-            let (line, column) = (error.line(), error.column());
+            let line = error.line();
+            let column = error.column();
             VaultError::malformed(format!(
                 "error parsing JSON: expected an object in UTF-8, see line {line}, column {column}"
             ))
@@ -253,7 +254,8 @@ fn expected(name: &str, kind: &str) -> VaultError {
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
 fn duration(text: &str) -> Option<Span> {
     let is_numeric = |it: char| it.is_ascii_digit() || it == '.';
-    let (mut rest, mut total) = (text, 0.0);
+    let mut rest = text;
+    let mut total = 0.0;
     while !rest.is_empty() {
         let (number, tail) = rest.split_at(rest.find(|it| !is_numeric(it)).unwrap_or(rest.len()));
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));

@@ -415,7 +415,8 @@ impl MatchedRoute<'_> {
 }
 
 fn parameters<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
-    let (mut parameters, mut rest) = (Vec::new(), Some(path));
+    let mut parameters = Vec::new();
+    let mut rest = Some(path);
     for part in pattern.split('/') {
         let Some(path) = rest else { return (part == "[]").then_some(parameters) };
         let segment;

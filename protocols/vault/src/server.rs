@@ -144,8 +144,8 @@ impl Server {
     }
 
     async fn locate_ca<'a>(&self, namespace: &str, path: &'a str) -> Option<Location<'a>> {
-        let (dispatcher, candidates) =
-            (self.gateway.dispatcher(), Location::of_cas(namespace, path));
+        let dispatcher = self.gateway.dispatcher();
+        let candidates = Location::of_cas(namespace, path);
         let exists =
             |location: &Location<'_>| dispatcher.has_ca(&location.namespace, location.mount);
         if !candidates.is_empty() && !candidates.iter().any(exists) {

@@ -58,8 +58,10 @@ pub(crate) fn before_init(head: &Parts) -> Response {
 impl ServerStatus {
     #[expect(clippy::wildcard_enum_match_arm, reason = "only four endpoints report the status")]
     fn reply(self, endpoint: Endpoint, head: &Parts) -> HandlerResult {
-        let (initialized, sealed) = (self.cluster_id.is_some(), !self.is_ready);
-        let (mut status, id) = (StatusCode::OK, self.cluster_id.unwrap_or_default());
+        let initialized = self.cluster_id.is_some();
+        let sealed = !self.is_ready;
+        let mut status = StatusCode::OK;
+        let id = self.cluster_id.unwrap_or_default();
         let name = format!("strongroom-{}", id.get(..8).unwrap_or_default());
         let body = match endpoint {
             Endpoint::Health => {

@@ -384,7 +384,8 @@ impl RaftHandler {
         temporary: &Path,
         header: SnapshotHeader,
     ) -> Result<Bytes, PeerRejection> {
-        let (snapshots, path) = (Arc::clone(&self.snapshots), temporary.to_path_buf());
+        let snapshots = Arc::clone(&self.snapshots);
+        let path = temporary.to_path_buf();
         let file = run_blocking(move || snapshots.verify(&path)).await;
         let file = file.map_err(|error| invalid(&error))?;
         if file.meta != header.meta {

@@ -93,7 +93,9 @@ impl HeartbeatSender {
     async fn probe_quorum(&self, VoterSets { own_id, sets }: &VoterSets) -> bool {
         let mut probes = JoinSet::new();
         for voter in sets.iter().flatten().copied().collect::<BTreeSet<_>>() {
-            let (network, lease, is_me) = (self.network.clone(), self.lease, voter == *own_id);
+            let network = self.network.clone();
+            let lease = self.lease;
+            let is_me = voter == *own_id;
             probes.spawn(async move {
                 let responds = is_me || network.request_disk_status(voter, lease).await.is_some();
                 responds.then_some(voter)

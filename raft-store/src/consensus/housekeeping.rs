@@ -100,11 +100,9 @@ impl Housekeeping {
         }
         let membership = metrics.membership_config.membership();
         for node in membership.voter_ids().filter(|node| *node != metrics.id) {
-            let (network, budget, time_limit) = (
-                self.network.clone(),
-                Arc::clone(&self.budget),
-                self.interval.max(POLL_TIMEOUT_MIN),
-            );
+            let network = self.network.clone();
+            let budget = Arc::clone(&self.budget);
+            let time_limit = self.interval.max(POLL_TIMEOUT_MIN);
             polls.spawn(async move {
                 if let Some(storage) = network.request_disk_status(node, time_limit).await {
                     budget.voters().report(node, storage);

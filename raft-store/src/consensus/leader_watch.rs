@@ -34,7 +34,8 @@ pub(crate) struct LeaderWatch {
 
 impl LeaderWatch {
     pub(crate) async fn run(self) {
-        let (mut metrics, mut roles) = (self.raft.metrics(), self.raft.server_metrics());
+        let mut metrics = self.raft.metrics();
+        let mut roles = self.raft.server_metrics();
         // The leader that openraft reports, and since when. A new leader gets a grace period to
         // send its first message.
         let mut reported = (None, Instant::now());

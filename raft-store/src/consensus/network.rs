@@ -101,7 +101,8 @@ impl RaftTransport {
     /// that its process is not running.
     pub(crate) async fn refuses_connections(&self, target: u64, time_limit: Duration) -> bool {
         let Some(address) = self.addresses.peer_address(NodeId(target)) else { return false };
-        let (request, deadline) = (encode(&RaftMessage::Storage), Instant::now() + time_limit);
+        let request = encode(&RaftMessage::Storage);
+        let deadline = Instant::now() + time_limit;
         let response = self.peers.call(target, &address, Channel::Raft, request.into(), deadline);
         matches!(response.await, Err(CallError::NotSent(NotSent::Connect { is_refused: true, .. })))
     }
@@ -156,7 +157,8 @@ impl RaftClient {
     /// assertion). Its earlier acknowledgements still count, like those of a dead member. The
     /// member is told what it lacks, and fences itself until it has recovered those entries.
     async fn check_not_blocked(&self, time_limit: Duration) -> CallResult<()> {
-        let (promises, node) = (&self.network.promises, NodeId(self.target));
+        let promises = &self.network.promises;
+        let node = NodeId(self.target);
         if !promises.is_blocked(node) {
             return Ok(());
         }
@@ -237,15 +239,17 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         // Cap the commit index at this node's durable index, because followers take it as proof
         // that this node has those entries on disk.
         request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
-        let (vote, prev_log_id, committed) =
-            (request.vote, request.prev_log_id, request.leader_commit);
+        let vote = request.vote;
+        let prev_log_id = request.prev_log_id;
+        let committed = request.leader_commit;
         let last = request.last_log_id();
         let reply: AppendReply =
             self.call(&RaftMessage::Append(request.into()), time_limit).await?;
         let response = reply.into_result(prev_log_id, last).ok_or_else(|| {
             Unreachable::new(&AnyError::error("the follower's response does not fit the request"))
         })?;
-        let (promises, node) = (&self.network.promises, NodeId(self.target));
+        let promises = &self.network.promises;
+        let node = NodeId(self.target);
         match &response {
             Ok(matched) => promises.record_ack(node, &vote, *matched, committed),
             Err(AppendError::Conflict { log_id, .. })
@@ -286,7 +290,8 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
-        let (node, own_vote) = (NodeId(self.target), request.vote);
+        let node = NodeId(self.target);
+        let own_vote = request.vote;
         self.check_not_blocked(option.hard_ttl()).await?;
         let response: VoteReply =
             self.call(&RaftMessage::Vote(request.into()), option.hard_ttl()).await?;
@@ -325,7 +330,8 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         // Keep this handle until the upload ends. Otherwise snapshot cleanup may truncate the file
         // while it is being sent.
         let source = snapshot.snapshot;
-        let (snapshots, path) = (Arc::clone(&self.network.snapshots), source.path.clone());
+        let snapshots = Arc::clone(&self.network.snapshots);
+        let path = source.path.clone();
         let file = run_blocking(move || FileReader::new(snapshots.disk().open(&path)?)).await;
         let file = file.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let header = Bytes::from(encode(&SnapshotHeader { vote, meta: snapshot.meta }));

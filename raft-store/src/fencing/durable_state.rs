@@ -98,7 +98,8 @@ impl DurableState {
 /// that term's elected leader.
 fn may_follow(vote: &Vote, cast_vote: &Vote) -> bool {
     let elected = vote.committed && !cast_vote.committed;
-    let (vote, cast_vote) = (vote.leader_id(), cast_vote.leader_id());
+    let vote = vote.leader_id();
+    let cast_vote = cast_vote.leader_id();
     match vote.term.cmp(&cast_vote.term) {
         Ordering::Greater => true,
         Ordering::Equal => elected || vote.voted_for == cast_vote.voted_for,

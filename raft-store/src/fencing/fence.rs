@@ -82,7 +82,8 @@ impl FenceState {
         invalid_messages: Arc<InvalidMessageMonitor>,
         members: Arc<dyn AddressBook>,
     ) -> Result<Self, OpenError> {
-        let (files, path) = (Arc::clone(&config.files), config.dir.join("doubt.json"));
+        let files = Arc::clone(&config.files);
+        let path = config.dir.join("doubt.json");
         let stored = match read(&*files, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))),

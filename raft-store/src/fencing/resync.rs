@@ -60,7 +60,8 @@ enum ResyncError {
 
 impl ResyncTask {
     pub(crate) async fn run(self) {
-        let (mut fence_state, mut logged) = (self.fence_state.watch(), String::new());
+        let mut fence_state = self.fence_state.watch();
+        let mut logged = String::new();
         while fence_state.wait_for(Option::is_some).await.is_ok() {
             match self.try_resync().await {
                 Ok(()) => logged.clear(),
@@ -132,7 +133,8 @@ impl ResyncTask {
         let fetcher = SnapshotFetcher { client: self.client.clone(), runtime: Handle::current() };
         let fetched = fetcher.fetch_from(&[leader], &self.snapshots, last.index()).await;
         let snapshot = fetched.map_err(io::Error::other)?;
-        let (path, meta) = (snapshot.path.clone(), snapshot.meta.clone());
+        let path = snapshot.path.clone();
+        let meta = snapshot.meta.clone();
         let installing = async {
             check_snapshot(vote, &meta, vote.leader_id().term).map_err(io::Error::other)?;
             self.raft

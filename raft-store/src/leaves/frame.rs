@@ -39,9 +39,11 @@ impl LeafFrame {
         batch: &LeafBatch,
         after: Hash,
     ) -> io::Result<Self> {
-        let (hashes, before) = (batch.before.hashes().as_flattened(), batch.before.root());
-        let (first, end, body_bytes) =
-            (batch.first, batch.end(), hashes.len() + batch.bundle.len());
+        let hashes = batch.before.hashes().as_flattened();
+        let before = batch.before.root();
+        let first = batch.first;
+        let end = batch.end();
+        let body_bytes = hashes.len() + batch.bundle.len();
         let numbers = [first, end, body_bytes as u64].map(u64::to_be_bytes);
         let header = [MAGIC, numbers.as_flattened(), &before, &after].concat();
         let checksum = crc32c::crc32c(&header).to_be_bytes();
@@ -51,7 +53,8 @@ impl LeafFrame {
 
     /// Returns all frames in the file that have a valid header and are not truncated.
     pub(super) fn scan(file: &dyn DataFile) -> io::Result<Vec<Self>> {
-        let (size, mut frames) = (file.size()?, Self::headers(file, 0)?);
+        let size = file.size()?;
+        let mut frames = Self::headers(file, 0)?;
         frames.retain(|frame| frame.end_offset() <= size);
         Ok(frames)
     }
@@ -68,7 +71,8 @@ impl LeafFrame {
     }
 
     fn headers(file: &dyn DataFile, mut offset: u64) -> io::Result<Vec<Self>> {
-        let (size, mut frames) = (file.size()?, Vec::new());
+        let size = file.size()?;
+        let mut frames = Vec::new();
         while offset + HEADER_BYTES as u64 <= size {
             let mut header = [0; HEADER_BYTES];
             if file.read_exact_at(&mut header, offset).is_err() {

@@ -28,7 +28,8 @@ impl FrameIndex {
     /// frame followed by missing leaves cannot be checked, and is kept unless a newer frame was
     /// dropped.
     pub(super) fn retain_chained(&mut self, trusted: Option<(u64, Hash)>) {
-        let (mut roots, mut has_forked) = (BTreeMap::from_iter(trusted), false);
+        let mut roots = BTreeMap::from_iter(trusted);
+        let mut has_forked = false;
         self.0.reverse();
         self.0.retain(|frame| {
             let fits = roots.get(&frame.end).map_or(!has_forked, |root| *root == frame.after);

@@ -112,7 +112,8 @@ impl SegmentFiles {
     ) -> io::Result<()> {
         let file = self.files.open(&self.path(segment, PARTIAL_EXT))?;
         let (size, root) = trusted.unwrap_or_default();
-        let (mut frames, mut used) = (FrameIndex::default(), 0);
+        let mut frames = FrameIndex::default();
+        let mut used = 0;
         for frame in LeafFrame::scan(&*file)
             .unwrap_or_default()
             .into_iter()
@@ -187,7 +188,8 @@ impl SegmentFiles {
         {
             *frames = None;
         }
-        let (mut frames, end) = (FrameIndex::default(), segment + self.width);
+        let mut frames = FrameIndex::default();
+        let end = segment + self.width;
         let scanned = LeafFrame::scan(file).unwrap_or_default().into_iter();
         scanned.filter(|frame| frame.end <= end).for_each(|frame| frames.add(frame));
         frames.retain_chained(root.map(|root| (end, root)));
@@ -290,7 +292,8 @@ impl SegmentFiles {
     /// Returns the parts of `range` whose leaves (audit log entries) are known to be missing, in
     /// ascending order.
     pub(super) fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
-        let (mut holes, none) = (Vec::<Range<u64>>::new(), FrameIndex::default());
+        let mut holes = Vec::<Range<u64>>::new();
+        let none = FrameIndex::default();
         let segments = (range.start / self.width..range.end.div_ceil(self.width))
             .map(|number| number * self.width);
         for segment in segments.filter(|segment| !self.complete.contains_key(segment)) {

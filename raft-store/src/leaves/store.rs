@@ -69,7 +69,8 @@ impl LeafStore {
     /// total of appended bytes before and after this call.
     pub(crate) fn append(&self, head: &AuditHead, leaves: &[u8]) -> (u64, Range<u64>) {
         let mut tail = self.tail();
-        let (first, before) = (tail.size, tail.bytes);
+        let first = tail.size;
+        let before = tail.bytes;
         tail.extend(head, leaves);
         (first, before..tail.bytes)
     }
@@ -139,7 +140,8 @@ impl LeafStore {
     /// Stores leaves from a peer or an archive, after verifying them against a locally trusted
     /// Merkle hash.
     pub(crate) fn fill(&self, batch: &LeafBatch, roots: RootLookup<'_>) -> Result<(), LeafError> {
-        let (first, end) = (batch.first, batch.end());
+        let first = batch.first;
+        let end = batch.end();
         let (size, newest) = {
             let tail = self.tail();
             (tail.size, tail.tree.root())

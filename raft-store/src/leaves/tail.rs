@@ -26,7 +26,8 @@ pub(super) struct LeafBuffer {
 
 impl LeafBuffer {
     pub(super) fn starting_after(head: &AuditHead) -> Self {
-        let (level, size) = (head.segment_level, head.tree.size());
+        let level = head.segment_level;
+        let size = head.tree.size();
         let tree = head.tree.below(level);
         let open = LeafBatch { first: size, before: tree.clone(), bundle: Vec::new() };
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
@@ -40,7 +41,8 @@ impl LeafBuffer {
         // A batch holds up to `2^height` audit leaves, the square root of the segment size: 256
         // leaves for a segment of 65,536.
         let height = self.level / 2;
-        let (mut unhashed, mut count) = (bundle::leaves(leaves), 0);
+        let mut unhashed = bundle::leaves(leaves);
+        let mut count = 0;
         for leaf in bundle::leaves(leaves) {
             bundle::push(&mut self.open.bundle, leaf);
             self.size += 1;

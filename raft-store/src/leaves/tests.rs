@@ -37,7 +37,8 @@ impl AuditFixture {
             switch(),
             BeginAudit { name: name.into(), segment_level: LEVEL }.into(),
         ];
-        let (mut records, mut leaves) = (Map::new(), Vec::new());
+        let mut records = Map::new();
+        let mut leaves = Vec::new();
         for (index, change) in (1..).zip(begin.into_iter().chain((1..size).map(|_| switch()))) {
             let command = Command { change, by: model::Principal::Cluster, ..first.clone() };
             let (effects, _) = model::apply(&records, (1, index), &command).unwrap();
@@ -124,7 +125,8 @@ fn files_ahead_of_the_state_resume_at_its_size() {
 
 #[test]
 fn corrupt_byte_loses_one_batch_until_a_peer_repairs_it() {
-    let (fixture, peer) = (AuditFixture::new("a", 26), AuditFixture::new("a", 26));
+    let fixture = AuditFixture::new("a", 26);
+    let peer = AuditFixture::new("a", 26);
     let peer_store = peer.write(&peer);
     for name in ["0000000000000000.leaves", "0000000000000010.piece"] {
         let complete = fs::read(peer.config.audit_dir().join(name)).unwrap();
@@ -145,10 +147,12 @@ fn corrupt_byte_loses_one_batch_until_a_peer_repairs_it() {
 
 #[test]
 fn leaves_of_another_log_are_rejected_from_peer_and_disk() {
-    let (joiner, peer, forger) =
-        (AuditFixture::new("a", 26), AuditFixture::new("a", 26), AuditFixture::new("b", 26));
-    let (store, peer_store, forged_store) =
-        (joiner.open(), peer.write(&peer), forger.write(&forger));
+    let joiner = AuditFixture::new("a", 26);
+    let peer = AuditFixture::new("a", 26);
+    let forger = AuditFixture::new("b", 26);
+    let store = joiner.open();
+    let peer_store = peer.write(&peer);
+    let forged_store = forger.write(&forger);
     while let Some(last) = joiner.missing(&store).pop() {
         let good = peer.read_batch(&peer_store, last).unwrap();
         let mut changed = good.clone();
@@ -198,7 +202,9 @@ impl DataFile for BadSector {
 #[test]
 fn bad_sector_loses_only_its_own_frames() {
     let file = BadSector(tempfile::tempfile().unwrap(), 8_192..12_288);
-    let (mut before, mut offset, mut intact) = (merkle_log::Frontier::default(), 0, Vec::new());
+    let mut before = merkle_log::Frontier::default();
+    let mut offset = 0;
+    let mut intact = Vec::new();
     for first in 0..40 {
         let mut batch = LeafBatch { first, before, bundle: Vec::new() };
         bundle::push(&mut batch.bundle, &[7; 500]);

@@ -140,7 +140,8 @@ impl SnapshotFetcher {
         let temporary = snapshots.temporary_path();
         let fetched = async {
             let mut file = FileWriter::create(snapshots.disk(), &temporary)?;
-            let (mut offset, mut retries) = (0, 0);
+            let mut offset = 0;
+            let mut retries = 0;
             while offset < offer.bytes {
                 let part = RaftMessage::SnapshotPart(SnapshotPart {
                     snapshot: offer.meta.last_log_id,

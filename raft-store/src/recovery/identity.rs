@@ -46,7 +46,8 @@ impl ReplicaIdentity {
         if let Ok(Versioned { format }) = serde_json::from_slice(stored)
             && format > self.format
         {
-            let (file, supported) = (dir.join("node.json"), self.format);
+            let file = dir.join("node.json");
+            let supported = self.format;
             return Err(OpenError::NewerFile { file, found: format, supported });
         }
         let wrong_replica = |description: String| OpenError::WrongReplica {

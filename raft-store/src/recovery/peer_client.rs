@@ -64,7 +64,8 @@ impl RecoveryClient {
         request: &RaftMessage,
         time_limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let (request, deadline) = (Bytes::from(encode(request)), Instant::now() + time_limit);
+        let request = Bytes::from(encode(request));
+        let deadline = Instant::now() + time_limit;
         self.peers.call(peer.node.0, &peer.address, Channel::Raft, request, deadline).await
     }
 }

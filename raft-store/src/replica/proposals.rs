@@ -65,7 +65,8 @@ impl Replica {
             let proposal = Proposal(command.to_bytes().into());
             // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
             // below.
-            let (budget, is_audit_only) = (&self.0.budget, command.change.is_audit_only());
+            let budget = &self.0.budget;
+            let is_audit_only = command.change.is_audit_only();
             let has_space = || {
                 (!is_audit_only || budget.has_space_for_operations())
                     && budget.admit_change(

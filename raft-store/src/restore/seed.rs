@@ -44,8 +44,9 @@ pub fn seed_replica(
         let loaded = generations.create_from_snapshot(&file)?;
         generations.activate(&loaded.current())?;
         let state_meta = &loaded.meta;
-        let (records, bytes, digest) =
-            (state_meta.records, state_meta.bytes, state_meta.digest.to_hex());
+        let records = state_meta.records;
+        let bytes = state_meta.bytes;
+        let digest = state_meta.digest.to_hex();
         Ok(SeedSummary { records, bytes, digest })
     })();
     let seeded = seeded.map_err(OpenError::io(&config.dir))?;

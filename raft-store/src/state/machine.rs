@@ -137,7 +137,8 @@ pub(crate) fn evaluate_batch(
     let mut state_meta = store.meta();
     let mut replies = Vec::with_capacity(entries.len());
     let mut applied = Vec::with_capacity(entries.len());
-    let (mut bytes, mut leaves) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut leaves = Vec::new();
     store.read(|view| {
         let mut records = Overlay::new(view);
         for entry in entries {
@@ -213,7 +214,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let store = Arc::clone(&self.store);
         let mut guard = PanicGuard(&store, false);
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         let applied = async {
             while let Some(entry) = entries.next().await {
                 let entry = entry?;
@@ -258,8 +260,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         file: SnapshotFile,
     ) -> io::Result<()> {
-        let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
-        let (meta, format_max) = (meta.clone(), self.format_max);
+        let store = Arc::clone(&self.store);
+        let snapshots = Arc::clone(&self.snapshots);
+        let meta = meta.clone();
+        let format_max = self.format_max;
         let installed =
             run_blocking(move || install(&store, &snapshots, &meta, &file, format_max)).await;
         self.log_size.snapshot_taken(self.log_size.applied());

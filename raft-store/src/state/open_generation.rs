@@ -94,7 +94,8 @@ impl OpenGeneration {
         damage: Arc<DamageMonitor>,
     ) -> Self {
         let layers = base.into_iter().collect();
-        let (memtable, stored) = (Memtable::default(), state_meta.clone());
+        let memtable = Memtable::default();
+        let stored = state_meta.clone();
         Self {
             number,
             tree,
@@ -372,7 +373,8 @@ impl OpenGeneration {
         self.flushing = Some(Flushing { memtable: Arc::clone(&memtable), hidden: BTreeSet::new() });
         self.moves += 1;
         self.run += u32::from(!memtable.is_empty());
-        let (tree, state_meta) = (self.tree.clone(), self.meta.clone());
+        let tree = self.tree.clone();
+        let state_meta = self.meta.clone();
         PendingRun {
             tree,
             number: self.run,
@@ -405,7 +407,8 @@ impl OpenGeneration {
     pub(super) fn corrupt_record(&mut self) {
         let last = self.scan(&[], &[], usize::MAX).expect("read succeeds").pop();
         let (name, _) = last.expect("there are records");
-        let (key, state_meta) = (DigestKey::new(&[0; 16]), self.meta.clone());
+        let key = DigestKey::new(&[0; 16]);
+        let state_meta = self.meta.clone();
         self.put(&key, [(name, Some(b"spoiled".to_vec()))].into()).expect("write succeeds");
         self.meta = state_meta;
     }

@@ -39,7 +39,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
-        let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
+        let store = Arc::clone(&self.store);
+        let snapshots = Arc::clone(&self.snapshots);
         // Read the count of applied log bytes before capturing the state for this snapshot. Entries
         // applied in between then count towards triggering the next snapshot, instead of being
         // missed.
@@ -61,7 +62,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         // Sync the state machine to disk, because the Raft log may now be purged up to this
         // snapshot. This also persists its switch from the previous snapshot file to the new one.
         self.store.flush().await?;
-        let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
+        let store = Arc::clone(&self.store);
+        let snapshots = Arc::clone(&self.snapshots);
         let base_updated = run_blocking(move || {
             snapshots.set_base(store.base());
             Ok(())

@@ -280,7 +280,8 @@ impl StateStore {
 
     /// Replaces the whole state with `loaded`, which must already be synced to disk.
     pub(crate) fn replace(&self, loaded: OpenGeneration) -> io::Result<()> {
-        let (number, index) = (loaded.number, loaded.meta.index());
+        let number = loaded.number;
+        let index = loaded.meta.index();
         let mut durable_generation = self.durable_generation();
         self.leaves.resume(&View::new(&loaded))?;
         let mut inner = self.inner_mut();

@@ -141,7 +141,8 @@ pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
         let pause = interval / u32::try_from(steps).unwrap_or(u32::MAX);
         sleep(pause).await;
         while !remaining.is_empty() {
-            let (files, leaf) = (files.clone(), remaining.start);
+            let files = files.clone();
+            let leaf = remaining.start;
             let step = run_blocking(move || {
                 let segment = files.segment_of(leaf);
                 if leaf == segment.start {

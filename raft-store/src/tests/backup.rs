@@ -15,7 +15,8 @@ fn read_records(mut file: &[u8]) -> io::Result<(BackupSummary, BackupRecords)> {
 
 async fn export_backup(replica: &Replica) -> (Vec<u8>, BackupSummary) {
     let export = replica.export(test_deadline()).await.expect("the export succeeds");
-    let (index, bytes) = (export.index(), export.bytes());
+    let index = export.index();
+    let bytes = export.bytes();
     let mut file = Vec::new();
     let summary = export.copy_to(&mut file).expect("the data is intact");
     assert_eq!((summary.index, file.len() as u64), (index, bytes));

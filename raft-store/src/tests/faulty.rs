@@ -23,13 +23,15 @@ async fn send_message(
     to: u64,
     message: &RaftMessage,
 ) -> Result<Bytes, CallError> {
-    let (address, request) = (cluster.address(to), encode(message).into());
+    let address = cluster.address(to);
+    let request = encode(message).into();
     cluster.peers(from).call(to, &address, Channel::Raft, request, test_deadline()).await
 }
 
 /// Whether node 3 obtains a vote by claiming to be the target of a leadership transfer.
 async fn gets_vote(cluster: &TestCluster, voter: u64, term: u64) -> Result<bool, CallError> {
-    let (vote, last_log_id) = (Vote::new(term, 3), Some(log_id(term, 1 << 40)));
+    let vote = Vote::new(term, 3);
+    let last_log_id = Some(log_id(term, 1 << 40));
     let request = RaftMessage::Vote(VoteRpc { vote, last_log_id, leadership_transfer: true });
     let response = send_message(cluster, 3, voter, &request).await?;
     Ok(decode::<VoteReply>(&response).expect("the response decodes").vote_granted)

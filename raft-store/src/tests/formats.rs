@@ -223,7 +223,8 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     cluster.adjust = |_| {};
     let (replica, _) = cluster.open(3).await.expect("the node restarts");
     wait_until("the node catches up", || replica.status().applied_index >= applied).await;
-    let (ours, theirs) = (replica.status(), cluster.replica(1).status());
+    let ours = replica.status();
+    let theirs = cluster.replica(1).status();
     assert_eq!(ours.state_digest.value, theirs.state_digest.value);
 }
 

@@ -186,7 +186,8 @@ async fn directory_belongs_to_one_replica() {
     let other_config = crate::Config { node: NodeId(2), ..cluster.config(1) };
     drop(replica);
     with_timeout(10, cluster.stop(1)).await;
-    let (fatal, no_peers) = (crate::fatal::FatalSignal::new(), &crate::recovery::no_peers);
+    let fatal = crate::fatal::FatalSignal::new();
+    let no_peers = &crate::recovery::no_peers;
     let rejected = crate::recovery::open(&other_config, &fatal, no_peers).err();
     assert!(matches!(rejected, Some(OpenError::WrongReplica { .. })), "{rejected:?}");
     let rejected =

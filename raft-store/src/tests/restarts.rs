@@ -124,7 +124,8 @@ impl DamagedReplica {
         }
         drop(replica);
         with_timeout(10, cluster.stop(1)).await;
-        let (dir, saved_dir) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
+        let dir = cluster.dir(1);
+        let saved_dir = cluster.dir(1).with_extension("kept");
         let newest = files_with_suffix(&dir.join("snapshots"), ".snapshot")
             .pop()
             .expect("a snapshot exists");

@@ -28,13 +28,16 @@ async fn a_seeded_replica_leads_and_others_join() {
         first.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let base = first.read(|view| records(view));
-    let (term, index) = (first.status().term + 5, first.status().applied_index + 100);
+    let term = first.status().term + 5;
+    let index = first.status().applied_index + 100;
     cluster.stop(1).await;
 
     let extra: Changes = [(vec![200, 1], Some(vec![9]))].into();
     let config = cluster.config(2);
     let seeded = {
-        let (config, base, extra) = (config.clone(), base.clone(), extra.clone());
+        let config = config.clone();
+        let base = base.clone();
+        let extra = extra.clone();
         let seeded = tokio::task::spawn_blocking(move || {
             seed_replica(&config, (term, index), &base, &extra)
         });

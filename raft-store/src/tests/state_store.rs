@@ -205,7 +205,8 @@ fn repeated_rebase_during_writes() {
     let mut fixture = StoreFixture::open(dir.path());
     fixture.commit(&(0..2_000).map(|number| (numbered_key(number), Some(vec![0]))).collect());
     let StoreFixture { store, snapshots, mut index } = fixture;
-    let (committing, stop) = (Arc::clone(&store), Arc::new(AtomicBool::new(false)));
+    let committing = Arc::clone(&store);
+    let stop = Arc::new(AtomicBool::new(false));
     let stopped = Arc::clone(&stop);
     #[expect(clippy::disallowed_methods, reason = "the thread is joined below")]
     let committer = std::thread::spawn(move || {
@@ -260,7 +261,8 @@ fn writes_are_correct_during_flushes_and_snapshots() {
     const KEYS: u32 = 300;
     let dir = tempfile::tempdir().expect("a directory");
     let mut fixture = StoreFixture::open(dir.path());
-    let (store, stop) = (Arc::clone(&fixture.store), AtomicBool::new(false));
+    let store = Arc::clone(&fixture.store);
+    let stop = AtomicBool::new(false);
     let rounds = std::thread::scope(|threads| {
         let _stop = StopOnDrop(&stop);
         threads.spawn(|| {
@@ -272,7 +274,8 @@ fn writes_are_correct_during_flushes_and_snapshots() {
         for _ in 0..4 {
             let frozen = fixture.store.freeze().expect("the state freezes");
             let building = threads.spawn({
-                let (store, snapshots) = (Arc::clone(&store), &fixture.snapshots);
+                let store = Arc::clone(&store);
+                let snapshots = &fixture.snapshots;
                 move || build(&store, snapshots, &frozen).map(drop)
             });
             let mut index = fixture.index;

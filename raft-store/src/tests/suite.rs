@@ -31,7 +31,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
         // applied, so the durability checks between log and state are disabled here.
         let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), 0)
             .expect("free space is measured");
-        let (log_size, budget) = (Arc::default(), Arc::new(budget));
+        let log_size = Arc::default();
+        let budget = Arc::new(budget);
         let machine = StateMachine::new(
             opened.store,
             opened.snapshots,

@@ -303,9 +303,11 @@ impl TestCluster {
         peers: Peers,
         recovered: RecoveredReplica,
     ) -> Result<(Replica, RecoveryReport), OpenError> {
-        let (stop, round_trip) = (CancellationToken::new(), Arc::clone(&self.round_trips[&node]));
+        let stop = CancellationToken::new();
+        let round_trip = Arc::clone(&self.round_trips[&node]);
         let service = Arc::new(DelayedHandler { handler: recovered.handler(), round_trip });
-        let (runtime, stopped) = (recovered.runtime(), stop.clone());
+        let runtime = recovered.runtime();
+        let stopped = stop.clone();
         let (address, served) = if let Some(memory) = &self.memory {
             let address = format!("node {node}");
             let listener = memory.listen(&address);
@@ -327,7 +329,8 @@ impl TestCluster {
 /// Creates keys, starting with number 1, until a replica has purged its log beyond `index`. Returns
 /// how many.
 pub(super) async fn write_until_purged_past(leader: &Replica, purged: &Replica, index: u64) -> u64 {
-    let (mut deadline, mut number) = (test_deadline(), 0);
+    let mut deadline = test_deadline();
+    let mut number = 0;
     while purged.status().purged_index <= index {
         // Start the timeout only once the log has passed `index`, because getting there depends on
         // machine speed.

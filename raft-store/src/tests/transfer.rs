@@ -63,7 +63,8 @@ async fn only_an_intact_snapshot_is_installed() {
     let receiver = cluster.create(2).await;
     let dir = cluster.dir(2).join("snapshots");
     let header = Bytes::from(encode(&SnapshotHeader { vote, meta }));
-    let (peers, address) = (cluster.peers(1), cluster.address(2));
+    let peers = cluster.peers(1);
+    let address = cluster.address(2);
     let mut sender = SnapshotSender { peers, address, header, bytes };
     let half_count = sender.pieces().len() / 2;
 

@@ -53,7 +53,8 @@ mod tests {
     async fn connections_of_a_member_share_one_timestamp() {
         let last_seen = LastSeenTable::default();
         assert_eq!(last_seen.last(1), None);
-        let (one, other) = (last_seen.track(1), last_seen.track(1));
+        let one = last_seen.track(1);
+        let other = last_seen.track(1);
         tokio::time::advance(Duration::from_secs(5)).await;
         one.touch();
         let last = last_seen.last(1).unwrap();

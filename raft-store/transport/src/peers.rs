@@ -75,7 +75,8 @@ impl Peers {
         service: Arc<dyn Service>,
         stop: CancellationToken,
     ) {
-        let (local, inbound) = (Arc::clone(&self.local), Arc::clone(&self.inbound));
+        let local = Arc::clone(&self.local);
+        let inbound = Arc::clone(&self.inbound);
         serve::serve(local, inbound, listener, service, &stop).await;
     }
 

@@ -120,7 +120,8 @@ impl PeerServer {
             };
         let roster = Arc::clone(&self.local.roster);
         let member = roster.node(&spki);
-        let (close, stop) = (CancellationToken::new(), self.stop.clone());
+        let close = CancellationToken::new();
+        let stop = self.stop.clone();
         let _entry = member.map(|node| self.inbound.register(node, close.clone()));
         let session = PeerSession { roster, channel: lane, spki, close, stop };
         // Check again that the peer is a member. Removing a member closes only its registered
@@ -150,7 +151,8 @@ impl PeerServer {
             match lane {
                 Channel::Snapshot => upload::receive(&self.service, session, reader, writer).await,
                 Channel::Raft | Channel::Forward | Channel::Join => {
-                    let (service, tasks) = (&self.service, &self.tasks);
+                    let service = &self.service;
+                    let tasks = &self.tasks;
                     let drain_timeout = options.drain_timeout;
                     let calls = CallHandler { service, session, tasks, calls_max, drain_timeout };
                     calls.run(reader, writer).await

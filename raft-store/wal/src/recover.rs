@@ -153,8 +153,9 @@ struct ScannedSegment {
 
 impl<'a> LogReplay<'a> {
     fn new(dir: &'a Path, files: &'a dyn Files, identity: LogOwner, marker: TailMarker) -> Self {
-        let (metadata, index, live) =
-            (LogMetadata::default(), EntryIndex::default(), VecDeque::new());
+        let metadata = LogMetadata::default();
+        let index = EntryIndex::default();
+        let live = VecDeque::new();
         Self { dir, files, identity, marker, metadata, index, live, buffer: Vec::new() }
     }
 

@@ -54,8 +54,8 @@ impl AccessService {
     /// Commits the group memberships seen in recently presented credentials, if they differ from
     /// the stored memberships or those were stored long ago.
     pub(crate) async fn record_groups(&self) -> Result<(), Error> {
-        let (now, mut observations) =
-            (self.local.now(), Vec::from_iter(self.requests.observed_groups().take()));
+        let now = self.local.now();
+        let mut observations = Vec::from_iter(self.requests.observed_groups().take());
         let needs_update = |(principal, groups): &(Principal, Vec<String>)| match self
             .local
             .read(|view| view::group_observation(view, principal))

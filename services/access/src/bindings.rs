@@ -26,8 +26,8 @@ impl AccessService {
     ) -> Result<ChangeResponse<messages::Binding>, Error> {
         let id = BindingId(self.local.environment().random_id()?);
         let decide = |authz: &AuthorizationContext<'_>| {
-            let (holder, scope) =
-                (validate::holder(authz, "subject", subject)?, authz.request().scope());
+            let holder = validate::holder(authz, "subject", subject)?;
+            let scope = authz.request().scope();
             if *role == TokenRole::Operator && scope != Scope::Cluster {
                 return Err(invalid(
                     "`operator` is a cluster-wide role: bind it at /v1/cluster/bindings",
@@ -57,7 +57,8 @@ impl AccessService {
             };
             let after =
                 page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(invalid_token));
-            let (after, scope) = (after.transpose()?, authz.request().scope());
+            let after = after.transpose()?;
+            let scope = authz.request().scope();
             let max = if role.is_some() { SCAN_MAX } else { page.size + 1 };
             let mut bindings = match subject {
                 Some(text) => view::bindings_of(authz, &validate::holder(authz, "subject", text)?)?,

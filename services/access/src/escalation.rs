@@ -30,7 +30,8 @@ pub(crate) struct EscalationCheck<'a> {
 
 impl<'a> EscalationCheck<'a> {
     pub(crate) fn new(authz: &'a AuthorizationContext<'a>) -> Result<Self, Error> {
-        let (cluster, caller) = (authz.load_resource(&Scope::Cluster)?, authz.caller());
+        let cluster = authz.load_resource(&Scope::Cluster)?;
+        let caller = authz.caller();
         Ok(Self {
             authz,
             is_minting_open: view::minting(authz)? == Minting::Open,

@@ -139,8 +139,8 @@ impl AccessService {
         id: GrantId,
     ) -> Result<ChangeResponse<()>, Error> {
         let build = |authz: &AuthorizationContext<'_>| {
-            let (namespace, caller) =
-                (authz.request().namespace.clone(), &authz.caller().principal);
+            let namespace = authz.request().namespace.clone();
+            let caller = &authz.caller().principal;
             let may_retire = |it: Grant| {
                 it.grantor.principal == *caller
                     || it.retiring.as_ref() == Some(caller)
@@ -179,8 +179,8 @@ fn list(
     let parse = |field, text: &Option<String>| {
         text.as_deref().map(|it| validate::principal(authz, field, it)).transpose()
     };
-    let (grantee, retiring) =
-        (parse("grantee", &filter.grantee)?, parse("retiring", &filter.retiring)?);
+    let grantee = parse("grantee", &filter.grantee)?;
+    let retiring = parse("retiring", &filter.retiring)?;
     let party = grantee
         .as_ref()
         .map(|it| (GrantParty::Grantee, it))
@@ -206,7 +206,8 @@ fn list(
 }
 
 fn parse(authz: &AuthorizationContext<'_>, new: &values::CreateGrant) -> Result<Grant, Error> {
-    let (key, caller) = (request_key(authz)?, authz.caller());
+    let key = request_key(authz)?;
+    let caller = authz.caller();
     let principal = |field, text: &str| {
         let principal = validate::principal(authz, field, text)?;
         validate::check_exists(authz, field, &RoleHolder::Principal(principal.clone()))
@@ -225,8 +226,8 @@ fn parse(authz: &AuthorizationContext<'_>, new: &values::CreateGrant) -> Result<
             format!("`name` must be 1 to {GRANT_NAME_MAX} bytes of visible text"),
         ));
     }
-    let (not_before, expires_at) =
-        (new.not_before.map(|it| Time(it.0)), new.expires_at.map(|it| Time(it.0)));
+    let not_before = new.not_before.map(|it| Time(it.0));
+    let expires_at = new.expires_at.map(|it| Time(it.0));
     if expires_at.is_some_and(|at| at <= not_before.unwrap_or_default().max(authz.now())) {
         return Err(Error::invalid_field(
             "expires_at",
@@ -343,8 +344,8 @@ fn find_parent(
     grant: &Grant,
     named: Option<GrantId>,
 ) -> Result<Grant, Error> {
-    let (place, party) =
-        ((&grant.namespace, Some(&grant.key)), (GrantParty::Grantee, &grant.grantor.principal));
+    let place = (&grant.namespace, Some(&grant.key));
+    let party = (GrantParty::Grantee, &grant.grantor.principal);
     let mut reason =
         "the grant exceeds your own permissions on the key, and those that grants give you"
             .to_owned();
@@ -356,7 +357,8 @@ fn find_parent(
             continue;
         }
         // Reading each link makes the commit fail if one of them is revoked in the meantime.
-        let (mut next, mut length) = (Some(parent.id), 1);
+        let mut next = Some(parent.id);
+        let mut length = 1;
         while let Some(id) = next {
             (next, length) = (
                 view::key_grant(authz, &grant.namespace, &grant.key, id)?.and_then(|it| it.parent),

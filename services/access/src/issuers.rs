@@ -131,8 +131,9 @@ impl AccessService {
                 else {
                     continue;
                 };
-                let (name, kind, url) =
-                    (issuer.name.to_string(), issuer.kind.into(), jwt_issuer.rules.url.clone());
+                let name = issuer.name.to_string();
+                let kind = issuer.kind.into();
+                let url = jwt_issuer.rules.url.clone();
                 let client_secret = config.options().client_secret.clone();
                 all.push(messages::LoginIssuer {
                     name,
@@ -175,8 +176,8 @@ impl AccessService {
         authz: &AuthorizationContext<'_>,
         issuer: &Issuer,
     ) -> Result<messages::Issuer, Error> {
-        let (body, fetched) =
-            (authz.issuer_body(issuer)?, view::jwks_fetch_status(authz, &issuer.name)?);
+        let body = authz.issuer_body(issuer)?;
+        let fetched = view::jwks_fetch_status(authz, &issuer.name)?;
         Ok(show(issuer, &body, fetched, self.reviews.last_failure(issuer)))
     }
 

@@ -62,7 +62,8 @@ impl AccessService {
             })
         };
         Ok(self.change_rules(request, decide).await?.map(|put| {
-            let (text, description) = (text.clone(), description.clone());
+            let text = text.clone();
+            let description = description.clone();
             let stored = model::Policy { revision: put.revision, text, description };
             (messages::Policy { warnings, ..render_policy(policy.scope(), id, stored) }, put.is_new)
         }))
@@ -104,7 +105,9 @@ impl AccessService {
             return Ok(Vec::new());
         }
         let linting = tokio::task::spawn_blocking({
-            let (scope, id, text) = (scope.clone(), id.clone(), text.to_owned());
+            let scope = scope.clone();
+            let id = id.clone();
+            let text = text.to_owned();
             move || policy::lint(&Policy::parse(scope, id, &text))
         });
         let LintReport { mut warnings, mut references } =
@@ -233,7 +236,8 @@ fn render_with_parse_status(
 
 fn render_policy(scope: &Scope, id: &Name, stored: model::Policy) -> messages::Policy {
     let model::Policy { revision, text, description } = stored;
-    let (id, scope) = (id.to_string(), scope.to_string());
+    let id = id.to_string();
+    let scope = scope.to_string();
     messages::Policy {
         id,
         scope,

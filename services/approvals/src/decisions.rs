@@ -41,15 +41,17 @@ impl ApprovalService {
                         .into(),
                 ));
             }
-            let (caller, source) = (authz.caller(), authz.request().origin.source);
+            let caller = authz.caller();
+            let source = authz.request().origin.source;
             let groups = caller
                 .subject
                 .groups()
                 .iter()
                 .filter_map(|it| Some(it.split_once('/')?.1.to_owned()))
                 .collect();
-            let (method, mfa, comment) =
-                (caller.subject.method(), caller.subject.mfa(), decision.comment.clone());
+            let method = caller.subject.method();
+            let mfa = caller.subject.mfa();
+            let comment = decision.comment.clone();
             let vote = ApprovalVote {
                 principal: caller.principal.clone(),
                 groups,
@@ -118,7 +120,8 @@ fn check_decision(
     Decision { id, hash, comment }: &Decision,
 ) -> Result<(Approval, ApprovalDetails), Error> {
     let (approval, details) = find(authz, *id)?;
-    let (request, caller) = (&approval.request, &authz.caller().principal);
+    let request = &approval.request;
+    let caller = &authz.caller().principal;
     let people = authz.people(caller)?;
     if *caller == request.requester || !people.is_disjoint(&authz.people(&request.requester)?) {
         return Err(Error::SelfApproval);

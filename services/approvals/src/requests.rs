@@ -88,9 +88,11 @@ impl ApprovalService {
             progress: pipeline::RequestProgress::default(),
             ..held.clone()
         };
-        let (mut id, mut pending) = (ApprovalId(environment.random_id()?), None);
+        let mut id = ApprovalId(environment.random_id()?);
+        let mut pending = None;
         let build = |authz: &AuthorizationContext<'_>| {
-            let (created_at, requester) = (authz.now(), authz.caller().principal.clone());
+            let created_at = authz.now();
+            let requester = authz.caller().principal.clone();
             // Ids begin with the inverted time, so that lists start with the newest request.
             id.0[..6].copy_from_slice(&(!created_at.0).to_be_bytes()[2..]);
             let needed = quorums.iter().map(|it| it.approvals).max().unwrap_or_default();
@@ -243,9 +245,10 @@ fn details(
     authz: &AuthorizationContext<'_>,
     approval: &Approval,
 ) -> Result<Option<ApprovalDetails>, Error> {
-    let (request, caller) = (&approval.request, &authz.caller().principal);
-    let (scope, quorums) =
-        (request.subject.scope(), request.subject.quorums(authz, &request.requester)?);
+    let request = &approval.request;
+    let caller = &authz.caller().principal;
+    let scope = request.subject.scope();
+    let quorums = request.subject.quorums(authz, &request.requester)?;
     let is_approver = authz.is_approver(&quorums, &scope)?;
     if !is_approver
         && request.requester != *caller
@@ -253,7 +256,8 @@ fn details(
     {
         return Ok(None);
     }
-    let (tally, is_open) = (authz.tally(approval, &quorums)?, approval.is_open(authz.now()));
+    let tally = authz.tally(approval, &quorums)?;
+    let is_open = approval.is_open(authz.now());
     // The state machine cancels such a request only at the next clock tick, and only from state
     // format 6 on.
     let has_ended = is_open && view::has_principal_ended(authz, &request.requester, authz.now())?;
@@ -264,8 +268,8 @@ fn details(
         None if tally.have >= tally.needed => ApprovalState::Approved,
         None => ApprovalState::Pending,
     };
-    let (people, is_target_changed) =
-        (authz.people(caller)?, is_open && !approval.has_unchanged_targets(authz)?);
+    let people = authz.people(caller)?;
+    let is_target_changed = is_open && !approval.has_unchanged_targets(authz)?;
     let is_separate = !people.is_empty()
         && people.is_disjoint(&tally.approvers)
         && people.is_disjoint(&authz.people(&request.requester)?);

@@ -102,7 +102,8 @@ impl ActivityScan {
         newest: &Mutex<SegmentSummary>,
         mut leaves: Range<u64>,
     ) -> Result<Activity, LeafError> {
-        let (pruned_before, started) = (Some(leaves.start).filter(|it| *it > 0), Instant::now());
+        let pruned_before = Some(leaves.start).filter(|it| *it > 0);
+        let started = Instant::now();
         leaves.start = leaves.start.max(self.query.next_leaf.unwrap_or(0));
         let mut records_left = self.query.records_max.unwrap_or(u32::MAX);
         'segments: while !leaves.is_empty() {
@@ -189,7 +190,8 @@ impl ActivityScan {
             (None, AuditActor::Named(name)) => self.principals.contains(name),
             (None, AuditActor::Cluster) => false,
         };
-        let (at, outcome) = (Time(leaf.stamp.at).min(Time::MAX), leaf.stamp.outcome);
+        let at = Time(leaf.stamp.at).min(Time::MAX);
+        let outcome = leaf.stamp.outcome;
         if !is_selected
             || self.namespace.as_ref().is_some_and(|it| it.as_str() != leaf.namespace)
             || self.query.to.is_some_and(|to| at > to)

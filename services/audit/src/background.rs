@@ -115,10 +115,8 @@ impl AuditService {
         loop {
             let shared = self.shared.clone();
             let indexed_to = self.with_files(move |files| {
-                let (retained, segment) = (
-                    files.retained_range(),
-                    files.segment_of(next.max(files.retained_range().start)),
-                );
+                let retained = files.retained_range();
+                let segment = files.segment_of(next.max(files.retained_range().start));
                 let end = Some(segment.end.min(retained.end)).filter(|end| *end > next);
                 // Ignore a failure to index this audit log segment, for example because records are
                 // missing. The first search that needs the index tries again.

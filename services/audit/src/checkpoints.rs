@@ -77,7 +77,8 @@ impl AuditService {
         *last = Instant::now();
         self.shared.wants_cosigned.store(false, Ordering::Relaxed);
         self.system.commit(SealHead { signed: None, offer: true }, commit_deadline()).await?;
-        let (log, index) = (self.log()?.0, self.replica.status().applied_index);
+        let log = self.log()?.0;
+        let index = self.replica.status().applied_index;
         let (size, text) = proposed_checkpoint(&log)?;
         let cosigners =
             self.read(|view| view::cosigners(view))?.into_iter().map(|member| member.node);

@@ -104,8 +104,9 @@ impl AuditService {
         name: &str,
         algorithm: Algorithm,
     ) -> Result<(CreateKey, KeyBinding), Error> {
-        let (id, purpose, traits) =
-            (self.local.environment().random_key_id()?, algorithm.purpose(), KeyTraits::default());
+        let id = self.local.environment().random_key_id()?;
+        let purpose = algorithm.purpose();
+        let traits = KeyTraits::default();
         let binding = KeyBinding {
             lineage: self.local.lineage(),
             key: id,

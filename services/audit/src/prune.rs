@@ -52,7 +52,8 @@ impl AuditService {
                     .await
                     .is_none_or(|at| log_time < at.plus(PROTECTED_AGE))
             {
-                let (operators, now) = ((self.members.operators)(), self.local.now().max(log_time));
+                let operators = (self.members.operators)();
+                let now = self.local.now().max(log_time);
                 request.progress.signers = OperatorConsent::check(
                     consent.as_ref(),
                     &[SafeguardOverride::Prune { before, archived }],

@@ -45,7 +45,8 @@ impl AuditService {
     /// node has caught up with the leader.
     pub fn reader(&self, request: RequestContext) -> Result<AuditReader, Error> {
         let permit = self.requests.authorize_locally::<ReadAudit>(&request)?;
-        let (scope, principal) = (permit.scope().clone(), permit.spend().principal.to_string());
+        let scope = permit.scope().clone();
+        let principal = permit.spend().principal.to_string();
         Ok(AuditReader { service: self.clone(), principal, request, scope })
     }
 
@@ -57,7 +58,8 @@ impl AuditService {
         (since, max): (Time, usize),
         filter: impl Fn(&AuditEntry) -> bool,
     ) -> Result<Vec<AuditEntry>, Error> {
-        let (mut all, mut leaves) = (Vec::new(), 0..self.log()?.1.tree.size());
+        let mut all = Vec::new();
+        let mut leaves = 0..self.log()?.1.tree.size();
         leaves.start = leaves.end.saturating_sub(POLICY_TEST_SCAN_MAX);
         while all.len() < max && !leaves.is_empty() {
             let search = AuditQuery {
@@ -119,8 +121,8 @@ impl AuditReader {
             let missing: Vec<_> = holes.map(Into::into).collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
-        let (nodes, degraded_reason) =
-            (copies.collect::<Vec<_>>(), *lock(&self.service.shared.degraded_reason));
+        let nodes = copies.collect::<Vec<_>>();
+        let degraded_reason = *lock(&self.service.shared.degraded_reason);
         let state = match (self.service.replica.has_space_for_operations(), degraded_reason) {
             (false, _) => "failing",
             (true, Some(_)) => "degraded",
@@ -186,7 +188,8 @@ impl AuditReader {
         cosigned: bool,
         wait: bool,
     ) -> Result<Option<(u64, String)>, Error> {
-        let (service, deadline) = (&self.service, Instant::now() + CHECKPOINT_TIMEOUT);
+        let service = &self.service;
+        let deadline = Instant::now() + CHECKPOINT_TIMEOUT;
         loop {
             let note = service.signed_note(cosigned)?.filter(|(size, _)| *size >= min_size);
             if let Some(note) = note.clone().filter(|_| cosigned) {
@@ -217,7 +220,8 @@ impl AuditReader {
         mut best: (u64, String),
         deadline: Instant,
     ) -> Result<(u64, String), Error> {
-        let (service, mut max) = (&self.service, 0);
+        let service = &self.service;
+        let mut max = 0;
         while let Some((size, note)) = service.signed_note(true)? {
             let all = service.witness_lines(size)?;
             let lines: Vec<_> = all.iter().flatten().cloned().collect();

@@ -62,7 +62,8 @@ impl AuditService {
     /// Returns the audit leaves that each member is missing. `None` unless this node is the leader
     /// and has collected reports.
     pub fn copies(&self) -> Option<AuditCopies> {
-        let (minimum, reports) = (self.log().ok()?.0.minimum, lock(&self.shared.reports).clone());
+        let minimum = self.log().ok()?.0.minimum;
+        let reports = lock(&self.shared.reports).clone();
         let missing = reports
             .into_iter()
             .filter_map(|(node, report)| Some((node, report?.missing)))
@@ -87,7 +88,8 @@ impl AuditService {
     /// Fetches missing audit leaves from peers, newest first. Returns whether some could not be
     /// fetched.
     pub(crate) async fn backfill(&self) -> Result<bool, Error> {
-        let (mut others, mut has_gaps) = (self.other_members()?, false);
+        let mut others = self.other_members()?;
+        let mut has_gaps = false;
         // Try the leader last, because it is the busiest node.
         others.sort_by_key(|node| Some(*node) == self.local.leader());
         for Range { start, mut end } in self.report().await?.missing.into_iter().rev() {

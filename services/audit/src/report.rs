@@ -106,7 +106,8 @@ impl AuditReader {
 
     /// Waits until this node writes no other report, because a report holds a row for every key in memory.
     pub async fn lock_reports(&self, output: &ReportOutput) -> Result<MutexGuard<'_, ()>, Error> {
-        let (mut lock, mut seconds) = (pin!(self.service.shared.report_lock.lock()), 0);
+        let mut lock = pin!(self.service.shared.report_lock.lock());
+        let mut seconds = 0;
         loop {
             if let Ok(guard) = tokio::time::timeout(Duration::from_secs(1), &mut lock).await {
                 return Ok(guard);
@@ -124,7 +125,8 @@ impl AuditReader {
         output: &ReportOutput,
     ) -> Result<UnprovenReport, Error> {
         let checkpoint = self.wait_for_checkpoint(self.size()?, false).await?;
-        let (reader, output) = (self.clone(), output.clone());
+        let reader = self.clone();
+        let output = output.clone();
         let write = move || {
             let report = reader.collect(period, cluster, checkpoint, &output)?;
             if !reader.is_still_authorized() {
@@ -162,8 +164,10 @@ impl AuditReader {
             return Err(Error::OutcomeUnknown);
         }
         let leaves: Vec<_> = report.quoted.into_iter().chain([leaf]).collect();
-        let (path, signers) = (multi_path(&leaves, size), self.signers()?);
-        let (service, output) = (self.service.clone(), output.clone());
+        let path = multi_path(&leaves, size);
+        let signers = self.signers()?;
+        let service = self.service.clone();
+        let output = output.clone();
         let write = move || {
             let mut hashes = Vec::new();
             for part in path.chunks(PAGE_SIZE) {

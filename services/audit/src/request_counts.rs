@@ -46,8 +46,9 @@ impl AuditService {
         &self,
         unauthenticated_sent_at: Option<Instant>,
     ) -> Result<Option<Tally>, Error> {
-        let (id, node, counts) =
-            (self.local.environment().random_id()?, self.local.node_id(), self.recorder.counts());
+        let id = self.local.environment().random_id()?;
+        let node = self.local.node_id();
+        let counts = self.recorder.counts();
         let is_due =
             unauthenticated_sent_at.is_none_or(|at| at.elapsed() > UNAUTHENTICATED_REPORT_INTERVAL);
         let unauthenticated = if is_due { counts.take_unauthenticated() } else { Vec::new() };

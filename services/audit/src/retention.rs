@@ -68,7 +68,8 @@ impl AuditService {
         state: &mut RetentionState,
     ) -> Result<Option<&'static str>, Error> {
         let ((log, head), replica) = (self.log()?, self.replica.clone());
-        let (level, size) = (head.segment_level, head.tree.size());
+        let level = head.segment_level;
+        let size = head.tree.size();
         let is_overdue =
             state.short_since.is_some_and(|since| since.elapsed() > PRUNE_COMMIT_TIMEOUT);
         let below = log.kept_from.max(if is_overdue {
@@ -151,14 +152,15 @@ impl AuditService {
     fn healthy_witness_count(&self) -> Result<usize, Error> {
         let (all, cosigned) =
             self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
-        let (size, now) = (cosigned.map_or(0, |it| it.head.size), self.local.now());
+        let size = cosigned.map_or(0, |it| it.head.size);
+        let now = self.local.now();
         Ok(all.iter().filter(|(_, last)| last.size >= size || now <= last.at.plus(HOUR)).count())
     }
 
     pub(crate) async fn prune_due(&self) -> Result<(), Error> {
         let (log, head) = self.log()?;
-        let (level, retention) =
-            (head.segment_level, self.read(|view| view::audit_settings(view))?.retention);
+        let level = head.segment_level;
+        let retention = self.read(|view| view::audit_settings(view))?.retention;
         let last = (head.tree.size() >> level).saturating_sub(1);
         if !self.local.is_leader()
             || retention == Retention::Forever

@@ -81,7 +81,8 @@ impl AuditQuery {
         newest: &Mutex<SegmentSummary>,
     ) -> Result<SearchPage, LeafError> {
         let mut page = SearchPage { entries: Vec::new(), remaining: self.leaves.clone() };
-        let (mut scanned, mut bytes) = (0, 0);
+        let mut scanned = 0;
+        let mut bytes = 0;
         while let Some(next) =
             self.next_in_order(&mut page.remaining.clone()).filter(|_| scanned < SCAN_MAX)
         {
@@ -93,8 +94,8 @@ impl AuditQuery {
                 self.mark_searched(&mut page.remaining, &part);
                 continue;
             }
-            let (lost, mut batches) =
-                (lost_responses(files, part.start, summary, newest)?, files.batches(part));
+            let lost = lost_responses(files, part.start, summary, newest)?;
+            let mut batches = files.batches(part);
             while let Some(batch) = self.next_in_order(&mut batches) {
                 // If audit records cannot be read, return the matches found so far. The client gets
                 // the error when it requests the next page.
@@ -206,8 +207,10 @@ fn lost_responses(
     segment_summary: Result<SegmentSummary, LeafError>,
     newest: &Mutex<SegmentSummary>,
 ) -> Result<BTreeSet<u64>, LeafError> {
-    let (mut all, mut next, mut ahead, size) =
-        (BTreeSet::new(), leaf, 0, files.retained_range().end);
+    let mut all = BTreeSet::new();
+    let mut next = leaf;
+    let mut ahead = 0;
+    let size = files.retained_range().end;
     let mut loaded = Some(segment_summary);
     while next < size && ahead <= 2 * LeafHeader::RETRY_WINDOW_MS {
         let end = files.segment_of(next).end.min(size);

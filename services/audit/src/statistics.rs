@@ -102,8 +102,8 @@ impl AuditService {
                     .await,
             )
         };
-        let (mut nodes, mut missing_nodes) =
-            (vec![lock(&self.shared.recent_requests).clone()], Vec::new());
+        let mut nodes = vec![lock(&self.shared.recent_requests).clone()];
+        let mut missing_nodes = Vec::new();
         for (node, response) in join_all(self.other_members()?.into_iter().map(call)).await {
             if let Ok(Some(AuditPeerResponse::RecentRequests(counts))) = response {
                 nodes.push(counts);
@@ -135,8 +135,8 @@ mod tests {
 
     #[test]
     fn percentiles_cover_all_nodes_and_old_minutes_are_dropped() {
-        let (mut nodes, now) =
-            ([RecentRequests::default(), RecentRequests::default()], Time(7 * MINUTE_MS));
+        let mut nodes = [RecentRequests::default(), RecentRequests::default()];
+        let now = Time(7 * MINUTE_MS);
         for (node, micros, times) in [(0, 9_000, 2), (1, 900, 98)] {
             for _ in 0..times {
                 nodes[node].count(now, CountedRequest::Operation(Duration::from_micros(micros)));

@@ -36,7 +36,8 @@ impl SegmentSummary {
         leaf: u64,
         newest: &Mutex<Self>,
     ) -> Result<Self, LeafError> {
-        let (segment, retained) = (files.segment_of(leaf), files.retained_range());
+        let segment = files.segment_of(leaf);
+        let retained = files.retained_range();
         if let Some(summary) =
             files.sidecar(segment.start).and_then(|bytes| trust::decode::<Self>(&bytes).ok())
             && summary.may_contain(VERSION_TERM)

@@ -51,7 +51,8 @@ impl Fixture {
             addresses: node.roster().clone(),
             operators: Arc::new(move || trust_root.clone()),
         };
-        let (folder, hosts) = (node.sink_directory(), AllowedHosts(Some(Vec::new())));
+        let folder = node.sink_directory();
+        let hosts = AllowedHosts(Some(Vec::new()));
         let mut options = AuditOptions {
             bytes_max: None,
             sink_directory: folder,

@@ -57,7 +57,8 @@ impl AuditService {
             // A key in the C2SP signed-note format starts with a type byte, and witnesses publish
             // theirs as either "Ed25519" or "cosignature". Always store the second form, because
             // nodes on release 0.2 cannot parse the first.
-            let (vkey, url) = (cosigner_vkey(vkey.trim()), url.clone());
+            let vkey = cosigner_vkey(vkey.trim());
+            let url = url.clone();
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
                 invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
             })?;

@@ -252,7 +252,8 @@ mod tests {
             version: String::new(),
             fit,
         };
-        let (admitted, serving) = (Some(MembershipState::Admitted), Phase::Serving);
+        let admitted = Some(MembershipState::Admitted);
+        let serving = Phase::Serving;
         let poll_error = PollError::NoStatus(Error::ShuttingDown);
         for (standing, status, expected) in [
             (admitted, Some(Ok(status(true, serving, None))), None),

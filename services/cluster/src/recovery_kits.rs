@@ -127,7 +127,10 @@ fn escrow_of(
     let mut escrowed = Vec::new();
     for KekEpoch { epoch, state, kek, canary, .. } in epochs {
         if let Some(share) = view::escrow(records, *epoch)?.remove(&kit) {
-            let (epoch, state, kek, canary) = (*epoch, *state, *kek, canary.clone());
+            let epoch = *epoch;
+            let state = *state;
+            let kek = *kek;
+            let canary = canary.clone();
             escrowed.push(EscrowedKek { epoch, state, kek, share, canary });
         }
     }

@@ -252,7 +252,8 @@ mod tests {
     #[test]
     fn consent_must_match_threshold_change_cluster_and_time() {
         let (keys, pinned) = operators(3, 2);
-        let (cluster, now) = (ClusterId([1; 16]), Time(1_000));
+        let cluster = ClusterId([1; 16]);
+        let now = Time(1_000);
         let allows = vec![SafeguardOverride::MinDestructionAfter(Span(5))];
         let good =
             SettingsStatement { lineage: pinned.lineage, cluster, allows, expires_at: Time(2_000) };

@@ -93,7 +93,8 @@ impl TestCluster {
         let environment = Environment::system();
         let plan = testing::plan_cluster(&environment, &slot, &me, &operator).await;
         let roster = Roster::new(FIRST_NODE, plan.pinned.clone(), vec![plan.member.clone()]);
-        let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
+        let home = dir.path().join("n1");
+        let network = Network::Loopback(listener);
         let node =
             assemble(home, slot, &me, FIRST_NODE, plan.cluster, roster, network).await.unwrap();
         start(&environment, node.replica(), &plan, me.format_max, Minting::Within, TEST_TIMEOUT)
@@ -142,7 +143,8 @@ impl TestCluster {
         let addresses = self.addresses();
         let (pending_sender, mut pending) = watch::channel(None);
         let joining = tokio::spawn({
-            let (slot, me) = (slot.clone(), me.clone());
+            let slot = slot.clone();
+            let me = me.clone();
             async move {
                 let deadline = Instant::now() + TEST_TIMEOUT;
                 join(&slot, &text, &addresses, &me, deadline, |progress| {
@@ -159,7 +161,8 @@ impl TestCluster {
         let admitted = joining.await.unwrap().unwrap();
         assert_eq!(admitted.node, node);
         let roster = Roster::new(node, admitted.pinned, admitted.members);
-        let (home, network) = (self.dir.path().join(name), Network::Loopback(listener));
+        let home = self.dir.path().join(name);
+        let network = Network::Loopback(listener);
         let started =
             assemble(home, slot, &me, node, admitted.cluster, roster, network).await.unwrap();
         self.nodes.insert(node.0, started);

@@ -271,7 +271,8 @@ fn may_keep_keys(
 /// unhealthy.
 pub(crate) async fn run_eviction(cache: &KeyCache, local: &LocalState, unwrapper: &Unwrapper) {
     let _closing = CloseOnDrop(cache);
-    let (mut leader, mut health) = (local.watch_leader(), unwrapper.slot().health());
+    let mut leader = local.watch_leader();
+    let mut health = unwrapper.slot().health();
     let mut before = None;
     loop {
         let now = *leader.borrow_and_update();
@@ -418,7 +419,8 @@ mod tests {
     #[test]
     fn a_key_unwrapped_after_a_step_down_is_not_cached() {
         let cache = new_cache(2, Duration::from_mins(1));
-        let (own, other) = (Some((1, NodeId(1))), Some((2, NodeId(2))));
+        let own = Some((1, NodeId(1)));
+        let other = Some((2, NodeId(2)));
         for (leaders, serves_on_any, keeps, accepts) in [
             ([None, own], false, false, true),
             ([own, own], false, true, true),
@@ -450,8 +452,9 @@ mod tests {
 
     #[test]
     fn a_follower_keeps_keys_only_under_serve_on_any_and_the_same_leader() {
-        let (own, other, later) =
-            (Some((1, NodeId(1))), Some((1, NodeId(2))), Some((2, NodeId(2))));
+        let own = Some((1, NodeId(1)));
+        let other = Some((1, NodeId(2)));
+        let later = Some((2, NodeId(2)));
         for (leaders, under_leader, under_any) in [
             ([other, own], true, true),
             ([other, other], false, true),

@@ -188,7 +188,8 @@ impl Rows {
     }
 
     fn read(local: &LocalState) -> Result<Self, Error> {
-        let (mut rows, mut last) = (Self::new(), None);
+        let mut rows = Self::new();
+        let mut last = None;
         loop {
             let keys = local.read(|view| view::all_keys(view, last.as_ref(), READ_BATCH_SIZE))?;
             for update in keys.iter().filter_map(IndexUpdate::for_key) {
@@ -241,7 +242,8 @@ impl Rows {
         {
             wanted[*number as usize] = Some(name);
         }
-        let (fits, limit) = (row_filter(query), query.limit);
+        let fits = row_filter(query);
+        let limit = query.limit;
         let after =
             query.after.as_ref().map(|(rank, name, namespace)| (*rank, name.as_str(), namespace));
         let mut first = BinaryHeap::with_capacity(limit + 1);

@@ -77,7 +77,8 @@ impl KeyService {
         unwrapper: Unwrapper,
         cache: CacheOptions,
     ) -> Self {
-        let (cache, index) = (Arc::new(KeyCache::new(cache)), Arc::<KeyIndex>::default());
+        let cache = Arc::new(KeyCache::new(cache));
+        let index = Arc::<KeyIndex>::default();
         local.subscribe(cache.clone());
         local.subscribe(index.clone());
         Self {

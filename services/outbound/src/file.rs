@@ -55,10 +55,9 @@ impl LogFile {
         let dir = self.directory.open_parent(&self.path)?;
         let position_file =
             acquire_lock(open(&dir, &self.sibling_name(".", ".position"), OFlags::empty())?)?;
-        let (owner, saved_position) = (
-            format!("{} {} ", batch.origin, self.generation),
-            io::read_to_string((&position_file).take(POSITION_FILE_BYTES_MAX)).unwrap_or_default(),
-        );
+        let owner = format!("{} {} ", batch.origin, self.generation);
+        let saved_position =
+            io::read_to_string((&position_file).take(POSITION_FILE_BYTES_MAX)).unwrap_or_default();
         let written = saved_position
             .strip_prefix(&owner)
             .and_then(|rest| rest.split_once('\n')?.0.parse().ok())
@@ -73,7 +72,9 @@ impl LogFile {
             {
                 return Err(SendError::ForeignFile);
             }
-            let (size, mut lines, mut end) = (file.metadata()?.len(), String::new(), written);
+            let size = file.metadata()?.len();
+            let mut lines = String::new();
+            let mut end = written;
             let fits =
                 |used: u64, bytes: usize| used == 0 || used + bytes as u64 <= self.rotate_bytes;
             while let Some(record) =

@@ -74,7 +74,8 @@ impl Proxy {
             STANDARD.encode_string(credentials.trim(), &mut request);
         }
         request.push_str("\r\n\r\n");
-        let (mut stream, mut head) = (TcpStream::connect(&self.address).await?, Vec::new());
+        let mut stream = TcpStream::connect(&self.address).await?;
+        let mut head = Vec::new();
         stream.write_all(request.as_bytes()).await?;
         // Read one byte at a time, because everything after the response headers belongs to the
         // tunnel.

@@ -63,7 +63,8 @@ async fn call_webhook(
     batch: &SinkBatch,
     secrets: &SinkSecrets,
 ) -> Result<(), SendError> {
-    let (body, leaves) = (batch.lines(), batch.leaves());
+    let body = batch.lines();
+    let leaves = batch.leaves();
     let mut head = url
         .post_builder(&url.path, values::JSON_LINES)
         .header("x-strongroom-origin", &batch.origin)

@@ -84,7 +84,8 @@ impl SinkDirectory {
             }
             dir = open()?.into();
         }
-        let (disk, device) = (fstatvfs(&dir)?, dir.metadata()?.dev());
+        let disk = fstatvfs(&dir)?;
+        let device = dir.metadata()?.dev();
         let shares_data_disk =
             self.data_directories.iter().flat_map(fs::metadata).any(|it| it.dev() == device);
         if shares_data_disk && disk.f_bavail.saturating_mul(disk.f_frsize) < self.free_min {

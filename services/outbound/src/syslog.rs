@@ -38,7 +38,8 @@ pub(crate) async fn send(
     let frames: String =
         batch.records.iter().map(|record| frame(&batch.node, framing, record)).collect();
     let attempt = async |hold| {
-        let (started, frames) = (Instant::now(), frames.as_bytes());
+        let started = Instant::now();
+        let frames = frames.as_bytes();
         remote
             .with_connection(ATTEMPT_TIMEOUT + hold, move |stream| {
                 transmit(stream, frames, hold + REACTION_TIME + started.elapsed())

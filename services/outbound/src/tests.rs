@@ -26,7 +26,8 @@ fn batch(leaves: Range<u64>) -> SinkBatch {
 
 /// Responds to one request, which ends with `end`, and returns the request.
 pub(crate) async fn serve(listener: &TcpListener, end: &str, response: &str) -> String {
-    let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+    let mut stream = listener.accept().await.unwrap().0;
+    let mut request = Vec::new();
     while !request.ends_with(end.as_bytes()) {
         request.push(stream.read_u8().await.unwrap());
     }
@@ -87,7 +88,8 @@ fn urls_are_validated_before_connecting() {
 
 #[test]
 fn no_path_and_no_link_leads_out_of_the_folder() {
-    let (dir, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let outside = tempfile::tempdir().unwrap();
     let file = |path: &str| LogFile::new(&folder(dir.path()), path, (1 << 20, 1), 0);
     let victim = outside.path().join("a");
     for path in ["", "../a", "a/../../b", "a/", "a\nb", victim.to_str().unwrap()] {
@@ -115,7 +117,8 @@ fn no_path_and_no_link_leads_out_of_the_folder() {
 #[test]
 fn a_file_is_rotated_and_has_each_leaf_once() {
     let dir = tempfile::tempdir().unwrap();
-    let (three, at) = (batch(0..3).lines().len() as u64, |name| dir.path().join("sub").join(name));
+    let three = batch(0..3).lines().len() as u64;
+    let at = |name| dir.path().join("sub").join(name);
     let file = |directory: &SinkDirectory, generation| {
         LogFile::new(directory, "sub/log", (three, 2), generation).unwrap()
     };
@@ -208,7 +211,8 @@ async fn witness_responses_are_classified_through_a_proxy() {
         (307, "", "Err(Refused { status: 307, retry_after: Some(3s) })"),
     ] {
         let serves = async {
-            let (mut stream, mut request) = (proxy.accept().await.unwrap().0, Vec::new());
+            let mut stream = proxy.accept().await.unwrap().0;
+            let mut request = Vec::new();
             let response = format!("HTTP/1.0 {status} X\r\nRetry-After: 3\r\n\r\n{body}");
             for (end, response) in
                 [("\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"), ("old 5\n\nnote", &response)]

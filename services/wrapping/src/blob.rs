@@ -89,8 +89,9 @@ pub(crate) async fn generate_wrapped(
     binding: &KeyBinding,
 ) -> Result<WrappedMaterial, Error> {
     let length = binding.algorithm.material().bytes;
-    let (aad_parts, kek, suite) =
-        (AadParts { fields: binding.aad_fields(length), public: &[] }, kek(epoch), slot.suite());
+    let aad_parts = AadParts { fields: binding.aad_fields(length), public: &[] };
+    let kek = kek(epoch);
+    let suite = slot.suite();
     let sealed =
         slot.generate_wrapped(hsm::KekId(kek.id), length.into(), aad_parts.aad(suite, kek)).await;
     aad_parts.assemble(suite, kek, &sealed.map_err(hsm_error)?)
@@ -115,8 +116,9 @@ pub(crate) async fn wrap_with(
 ) -> Result<WrappedMaterial, Error> {
     let length =
         u16::try_from(key.len()).map_err(|_| Error::Internal("a key is too long".into()))?;
-    let (aad_parts, kek, suite) =
-        (AadParts { fields: binding.aad_fields(length), public }, kek(epoch), slot.suite());
+    let aad_parts = AadParts { fields: binding.aad_fields(length), public };
+    let kek = kek(epoch);
+    let suite = slot.suite();
     let sealed = slot.wrap(hsm::KekId(kek.id), key, aad_parts.aad(suite, kek)).await;
     aad_parts.assemble(suite, kek, &sealed.map_err(hsm_error)?)
 }
@@ -129,13 +131,14 @@ pub async fn rewrap(
     keys: &[(KeyBinding, WrappedMaterial)],
 ) -> Result<Vec<Option<WrappedMaterial>>, Error> {
     let suite = slot.suite();
-    let (mut valid, mut blobs) = (Vec::with_capacity(keys.len()), Vec::new());
+    let mut valid = Vec::with_capacity(keys.len());
+    let mut blobs = Vec::new();
     for (binding, wrapped) in keys {
         let decoded =
             AadParts::parse(binding, &wrapped.blob).ok().filter(|(_, it)| it.kek.id == from.id);
         valid.push(decoded.map(|(aad_parts, parsed)| {
-            let (aad, aad_after) =
-                (aad_parts.aad(parsed.suite, parsed.kek), aad_parts.aad(suite, to));
+            let aad = aad_parts.aad(parsed.suite, parsed.kek);
+            let aad_after = aad_parts.aad(suite, to);
             blobs.push(hsm::RewrapRequest { aad, new_aad: aad_after, sealed: parsed.sealed });
             aad_parts
         }));

@@ -69,7 +69,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_key_of_a_cancelled_request_is_handed_out_once() {
-        let (generator, rsa) = (KeyGenerator::new(1), Algorithm::Rsa2048);
+        let generator = KeyGenerator::new(1);
+        let rsa = Algorithm::Rsa2048;
         let public = |key: &Key| key.public().unwrap().raw().to_vec();
         let mut first = Box::pin(generator.generate(rsa));
         assert!(first.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
@@ -88,7 +89,8 @@ mod tests {
             // Occupy the only blocking thread, so that generation cannot finish in time.
             let (release, released) = std::sync::mpsc::channel::<()>();
             tokio::task::spawn_blocking(move || released.recv());
-            let (generator, rsa) = (KeyGenerator::new(1), Algorithm::Rsa2048);
+            let generator = KeyGenerator::new(1);
+            let rsa = Algorithm::Rsa2048;
             let mut context = Context::from_waker(Waker::noop());
             let mut request = Box::pin(generator.generate(rsa));
             assert!(request.as_mut().poll(&mut context).is_pending());

@@ -31,7 +31,8 @@ struct Inner {
 
 impl Unwrapper {
     pub fn new(slot: Slot) -> Self {
-        let (holds_active, holds_all) = (AtomicBool::new(false), AtomicBool::new(false));
+        let holds_active = AtomicBool::new(false);
+        let holds_all = AtomicBool::new(false);
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let generator = KeyGenerator::new(processors);
         Self(OpaqueArc::new(Inner { slot, holds_active, holds_all, generator }))

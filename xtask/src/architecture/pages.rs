@@ -114,7 +114,8 @@ fn is_symbol(part: &str) -> bool {
 
 /// Whether `path` names `file` or a folder that contains it. Leading folders may be left out.
 fn is_named(file: &str, path: &str) -> bool {
-    let (file, path) = (format!("/{file}/"), format!("/{}/", path.trim_end_matches('/')));
+    let file = format!("/{file}/");
+    let path = format!("/{}/", path.trim_end_matches('/'));
     file.contains(&path)
 }
 

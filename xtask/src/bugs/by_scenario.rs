@@ -38,7 +38,8 @@ impl ScenarioRunner {
         let porcupine = porcupine::build()?;
         let mut build = source.build_command();
         run(build.args(SERVER_ARGUMENTS).args(["--package=chaos-tests", "--bin", TOOL]))?;
-        let (tool, server) = (source.take_binary(TOOL)?, source.take_binary("strongroom")?);
+        let tool = source.take_binary(TOOL)?;
+        let server = source.take_binary("strongroom")?;
         let reports = source.target.join("bugs");
         Ok(Self { tool, server, porcupine, reports, passed_without_bug: BTreeSet::new() })
     }
@@ -58,7 +59,8 @@ impl ScenarioRunner {
         let out = self.reports.join(bug);
         let violations = self.run(scenario, bug, &out)?.violations(checks);
         if violations.is_empty() {
-            let (checks, out) = (checks.join(" or "), out.display());
+            let checks = checks.join(" or ");
+            let out = out.display();
             return Err(Failure(format!("{scenario} reports no violation of {checks}: see {out}")));
         }
         Ok(format!("caught by {scenario}, violations: {}", violations.join(", ")))

@@ -46,7 +46,8 @@ impl<'a> TestRunner<'a> {
         tests: impl Iterator<Item = &'a TestDetector>,
     ) -> Outcome<Self> {
         let packages: BTreeSet<_> = tests.map(TestDetector::package).collect();
-        let (mut binaries, mut environment) = (BTreeMap::new(), Vec::new());
+        let mut binaries = BTreeMap::new();
+        let mut environment = Vec::new();
         let mut build = source.build_command();
         build.arg("--message-format=json-render-diagnostics").arg("--tests");
         for folder in &packages {
@@ -105,7 +106,8 @@ fn package_name(folder: &Path) -> Outcome<String> {
 fn test_binary(line: &str) -> Option<(PathBuf, PathBuf)> {
     let artifact: Value = serde_json::from_str(line).ok()?;
     let folder = Path::new(artifact["manifest_path"].as_str()?).parent()?;
-    let (target, binary) = (&artifact["target"], artifact["executable"].as_str()?);
+    let target = &artifact["target"];
+    let binary = artifact["executable"].as_str()?;
     let is_main = if folder.ends_with(E2E_PACKAGE) {
         target["name"] == "cluster"
     } else {

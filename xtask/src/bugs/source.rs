@@ -39,7 +39,8 @@ impl SourceCopy {
         let folder = tools::cache()?.join("bugs");
         let files = read(&mut program("git", &["ls-files", "-co", "--exclude-standard"]))?;
         for file in files.lines().filter(|file| root().join(file).is_file()) {
-            let (bytes, to) = (with_bugs(file, bugs)?, folder.join(file));
+            let bytes = with_bugs(file, bugs)?;
+            let to = folder.join(file);
             if !fs::read(&to).is_ok_and(|there| there == bytes) {
                 fs::create_dir_all(to.parent().expect("it is in the copy"))?;
                 fs::write(to, bytes)?;
@@ -61,7 +62,8 @@ impl SourceCopy {
     /// Moves a binary out of the target directory, where it could be mistaken for a normal build.
     /// Returns its new path.
     pub(super) fn take_binary(&self, name: &str) -> Outcome<PathBuf> {
-        let (built, moved) = (self.target.join("debug").join(name), self.folder.join(name));
+        let built = self.target.join("debug").join(name);
+        let moved = self.folder.join(name);
         fs::copy(&built, &moved)?;
         fs::remove_file(built)?;
         Ok(moved)

@@ -72,7 +72,8 @@ impl ChaosReport {
         {
             figures.push((kind.clone(), format!("{count}, of which {leader_hits} hit the leader")));
             figures.extend(time_to_success.iter().map(|Percentiles { p50, max }| {
-                let (median, worst) = (p50 / NANOS_PER_MILLI, max / NANOS_PER_MILLI);
+                let median = p50 / NANOS_PER_MILLI;
+                let worst = max / NANOS_PER_MILLI;
                 (format!("{kind} to next success"), format!("median {median} ms, worst {worst} ms"))
             }));
         }

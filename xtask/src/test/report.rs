@@ -53,7 +53,8 @@ pub(super) fn count(selected: &BTreeSet<String>, results: &[TestResult]) -> Coun
     let with = |passed: bool| -> BTreeSet<&String> {
         results.iter().filter(|result| result.passed == passed).map(|it| &it.test).collect()
     };
-    let (passed, failed) = (with(true), with(false));
+    let passed = with(true);
+    let failed = with(false);
     let passed = selected.iter().filter(|it| passed.contains(it) && !failed.contains(it)).count();
     Counts { passed, failed: selected.len() - passed, skipped: 0 }
 }

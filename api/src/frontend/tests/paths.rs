@@ -3,8 +3,9 @@
 use super::*;
 
 async fn echo_scope(_: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
-    let (namespace, scope, policy) =
-        (&call.request.namespace, call.scope()?, call.segment("policy"));
+    let namespace = &call.request.namespace;
+    let scope = call.scope()?;
+    let policy = call.segment("policy");
     Reply::json(&format!("{} {namespace} {scope:?} {policy}", call.has_namespace()))
 }
 

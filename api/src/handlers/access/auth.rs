@@ -35,10 +35,8 @@ pub(crate) async fn log_in(dispatcher: Dispatcher<Services>, call: RestRequest) 
             ));
         }
     };
-    let (login, request) = (
-        LoginRequest { method, text, of, ttl: ttl.map(render::span), is_renewable: false },
-        &call.request,
-    );
+    let login = LoginRequest { method, text, of, ttl: ttl.map(render::span), is_renewable: false };
+    let request = &call.request;
     if method == LoginMethod::Certificate && request.credential == Credential::None {
         // No credential was presented, so this does not count as a failed login for throttling.
         let detail = "the connection has no client certificate";

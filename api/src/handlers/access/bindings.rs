@@ -35,10 +35,8 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (subject, role) = (
-        call.parameter("subject").map(str::to_owned),
-        call.parameter("role").and_then(|it| it.parse().ok()),
-    );
+    let subject = call.parameter("subject").map(str::to_owned);
+    let role = call.parameter("role").and_then(|it| it.parse().ok());
     let request =
         ListBindings { place: call.scope()?, subject, role, page: pagination::page(&call)? };
     let response = dispatcher.dispatch(&call.request, &request).await?;

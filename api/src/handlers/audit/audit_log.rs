@@ -182,7 +182,8 @@ pub(crate) async fn consistency(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
+    let from = optional(&call, "from")?;
+    let to = optional(&call, "to")?;
     let reader = open_reader(&dispatcher, &call, Action::ProveConsistency).await?;
     Reply::json(&reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?)
 }
@@ -216,7 +217,8 @@ pub(crate) async fn tail(
 ) -> Result<StreamedReply, ApiError> {
     let first = first_after(&call)?;
     let reader = open_reader(&dispatcher, &call, Action::TailAudit).await?;
-    let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL_DURATION_MAX);
+    let mut next = first.unwrap_or(reader.size()?);
+    let until = Instant::now() + TAIL_DURATION_MAX;
     // Read the first page of audit records before streaming starts, while a failure can still be
     // reported as an HTTP status. A later failure just ends the stream, and the client gets the
     // error when it reconnects.

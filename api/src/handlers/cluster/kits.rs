@@ -20,7 +20,8 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn pin(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::PinRecoveryKit { statement, signatures } = call.json()?;
-    let (statement, signatures) = (statement.0, signatures.0);
+    let statement = statement.0;
+    let signatures = signatures.0;
     let pinned =
         dispatcher.dispatch(&call.request, &PinRecoveryKit { statement, signatures }).await?;
     Reply::from_change(pinned, |kit| {

@@ -62,7 +62,8 @@ pub(crate) async fn rotate_operators(
     call: RestRequest,
 ) -> HandlerResult {
     let wire::RotateOperators { statement, signatures } = call.json()?;
-    let (statement, signatures) = (statement.0, signatures.0);
+    let statement = statement.0;
+    let signatures = signatures.0;
     let rotated =
         dispatcher.dispatch(&call.request, &RotateOperators { statement, signatures }).await?;
     Reply::from_change(rotated, |()| Ok(Reply::no_content()))

@@ -72,7 +72,8 @@ pub(crate) async fn grant_joins(
 ) -> HandlerResult {
     let wire::GrantJoins { statement, signatures } = call.json()?;
     let token = call.token_id()?;
-    let (statement, signatures) = (statement.0, signatures.0);
+    let statement = statement.0;
+    let signatures = signatures.0;
     let granted =
         dispatcher.dispatch(&call.request, &GrantJoins { token, statement, signatures }).await?;
     Reply::from_change(granted, |()| Ok(Reply::no_content()))
@@ -90,7 +91,8 @@ pub(crate) async fn revoke_join_token(
 pub(crate) async fn approve(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::Approve { statement, signature } = call.json()?;
     let node = call.node_id()?;
-    let (statement, signatures) = (statement.0, signature.0);
+    let statement = statement.0;
+    let signatures = signature.0;
     member_reply(
         dispatcher.dispatch(&call.request, &ApproveJoin { node, statement, signatures }).await?,
     )

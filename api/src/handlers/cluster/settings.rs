@@ -95,7 +95,8 @@ fn settings_patch(
             .map_err(|error| ApiError::invalid(format!("`preferred_zone` {error}")))?;
     }
     let protocols = ProtocolSettings::default();
-    let (default, kek) = (Settings::default(), KekPolicy::default());
+    let default = Settings::default();
+    let kek = KekPolicy::default();
     Ok(ClusterSettingsPatch {
         settings: SettingsPatch {
             min_destruction_after: span(&body.min_destruction_after, default.min_destruction_after),
@@ -156,7 +157,8 @@ fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSe
         cosign_interval: Patch::Clear,
         witnesses_required: Patch::Clear,
     };
-    let (it, default) = (patched(patch, cleared)?, model::AuditSettings::default());
+    let it = patched(patch, cleared)?;
+    let default = model::AuditSettings::default();
     Some(model::AuditSettingsPatch {
         counts_reads: patched(&it.reads, wire::AuditReads::Noted)
             .map(|reads| reads == wire::AuditReads::Counted),

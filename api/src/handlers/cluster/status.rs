@@ -50,8 +50,10 @@ fn auto_bootstrap(status: AutoBootstrapStatus) -> wire::Installation {
 }
 
 pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
-    let (formats, mut recoveries, mut leaving, mut warnings) =
-        (status.formats, status.recoveries, status.leaving, status.warnings);
+    let formats = status.formats;
+    let mut recoveries = status.recoveries;
+    let mut leaving = status.leaving;
+    let mut warnings = status.warnings;
     let backups = status.backups.map(|view| backups(view, &status.nodes));
     let nodes = status.nodes.into_iter().map(|view| {
         let format_max = formats.get(&view.node).copied();
@@ -230,7 +232,10 @@ fn node(view: NodeView, format_max: Option<u16>, report: Option<NodeRecovery>) -
     // An unreachable node reports no Raft role. If the membership lists it as a learner, show that
     // role anyway, so that clients do not mistake it for a failed voter.
     let mut role = standby.then_some(wire::Role::Learner);
-    let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
+    let mut phase = None;
+    let mut hsm = None;
+    let mut applied_index = None;
+    let mut digest = None;
     if let Some(status) = view.status {
         let NodeStatus { hsm_kind, hsm_healthy, hsm_reason, hsm_profile, .. } = status;
         role = Some(sys::role(status.role));

@@ -11,7 +11,8 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 
 pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::Agree>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::Agree>()?;
     let text = &body.public_key;
     let public_key = Bytes64::parse(text).map(|bytes| bytes.0).ok();
     let public_key = public_key.or_else(|| crypto::key::spki_from_pem(text)).ok_or_else(|| {
@@ -26,7 +27,8 @@ pub(crate) async fn encapsulate(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json_or_default::<wire::Encapsulate>()?);
+    let name = call.key_name()?;
+    let body = call.json_or_default::<wire::Encapsulate>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     shared_secret_reply(dispatcher.dispatch(&call.request, &Encapsulate { name, recipient }).await?)
 }
@@ -35,7 +37,8 @@ pub(crate) async fn decapsulate(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::Decapsulate>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::Decapsulate>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item = DecapsulateItem {
         ciphertext: body.ciphertext.0,
@@ -59,7 +62,8 @@ fn shared_secret_reply(result: OperationResult) -> HandlerResult {
 }
 
 pub(crate) async fn derive(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::Derive>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::Derive>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item =
         DeriveItem { context: body.context.0, bits: body.bits, version: body.version.map(Version) };

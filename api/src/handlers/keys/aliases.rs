@@ -17,8 +17,8 @@ pub(crate) const LIST: &[Parameter] = &[
 ];
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, alias) =
-        (key_name(&call.json::<wire::PutAlias>()?.key)?, call.segment("alias").to_owned());
+    let name = key_name(&call.json::<wire::PutAlias>()?.key)?;
+    let alias = call.segment("alias").to_owned();
     let request = PutAlias { name, alias, condition: AliasCondition::Any };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |alias| {
         Reply::json(&alias)

@@ -65,7 +65,8 @@ fn parse_link(wire::Link { kind, key }: wire::Link) -> Attribute {
 }
 
 fn reply(KeyObject { key, stored, .. }: KeyObject) -> HandlerResult {
-    let (mut attributes, mut links) = (Vec::new(), Vec::new());
+    let mut attributes = Vec::new();
+    let mut links = Vec::new();
     for Attribute { name, value } in stored.attributes {
         match value {
             AttributeValue::Text(text) => {

@@ -156,7 +156,8 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
         let bits = body.bits;
         ApiError::invalid(format!("`bits` is {bits}, but must be 128, 192, 256 or 512"))
     })?;
-    let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
+    let aad = body.aad.0;
+    let wrapped_only = body.wrapped_only;
     let request = MakeDataKey {
         version: None,
         allows_any_size: false,
@@ -168,8 +169,8 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
         wrapped_only,
     };
     let generated = dispatcher.dispatch(&call.request, &request).await?;
-    let (size, secret) =
-        (result_json_size(&generated), generated.secret.as_ref().map(render_secret));
+    let size = result_json_size(&generated);
+    let secret = generated.secret.as_ref().map(render_secret);
     let ciphertext = generated.bytes.into();
     Reply::secret(
         &DataKey { secret, ciphertext, key: generated.key, version: generated.version.0 },
@@ -239,7 +240,8 @@ pub(crate) fn with_secret<T: Serialize>(
     mut result: OperationResult,
     render: impl FnOnce(OperationResult, Option<SecretBase64>, Option<Bytes64>) -> T,
 ) -> HandlerResult {
-    let (size, secret) = (result_json_size(&result), result.secret.take());
+    let size = result_json_size(&result);
+    let secret = result.secret.take();
     let (plain, sealed) = match secret.as_ref().map(render_secret) {
         Some(PlaintextOrSealed::Plaintext(plain)) => (Some(plain), None),
         Some(PlaintextOrSealed::Sealed(sealed)) => (None, Some(sealed)),

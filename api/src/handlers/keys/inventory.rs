@@ -65,7 +65,8 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 fn render_entry(
     InventoryEntry { details, last_rotated_at, findings }: InventoryEntry,
 ) -> wire::InventoryKey {
-    let (namespace, key) = (details.key.namespace.to_string(), render::key(details));
+    let namespace = details.key.namespace.to_string();
+    let key = render::key(details);
     wire::InventoryKey {
         namespace,
         name: key.name,

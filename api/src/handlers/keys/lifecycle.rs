@@ -21,7 +21,8 @@ macro_rules! steps {
 
             pub(crate) async fn $version_handler(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
                 call.no_body()?;
-                let (name, version) = (call.key_name()?, call.version()?);
+                let name = call.key_name()?;
+                let version = call.version()?;
                 versions::change_reply(dispatcher.dispatch(&call.request, &requests::$version_request { name, version }).await)
             }
         )+
@@ -41,7 +42,8 @@ pub(crate) async fn compromise_key(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, report) = (call.key_name()?, parse_compromise_report(&call)?);
+    let name = call.key_name()?;
+    let report = parse_compromise_report(&call)?;
     manage::change_reply(
         dispatcher.dispatch(&call.request, &requests::CompromiseKey { name, report }).await,
     )
@@ -51,8 +53,9 @@ pub(crate) async fn compromise_version(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, version, report) =
-        (call.key_name()?, call.version()?, parse_compromise_report(&call)?);
+    let name = call.key_name()?;
+    let version = call.version()?;
+    let report = parse_compromise_report(&call)?;
     versions::change_reply(
         dispatcher
             .dispatch(&call.request, &requests::CompromiseVersion { name, version, report })
@@ -108,7 +111,9 @@ pub(crate) async fn schedule_version_destruction(
     call: RestRequest,
 ) -> HandlerResult {
     let wire::ScheduleDestruction { after, force } = call.json_or_default()?;
-    let (name, version, after) = (call.key_name()?, call.version()?, after.map(render::span));
+    let name = call.key_name()?;
+    let version = call.version()?;
+    let after = after.map(render::span);
     let request = requests::ScheduleVersionDestruction { name, version, after, force };
     versions::change_reply(dispatcher.dispatch(&call.request, &request).await)
 }

@@ -83,7 +83,8 @@ fn new_key(
     derivation: wire::KeyDerivation,
     public_key: Vec<u8>,
 ) -> Result<NewKey, ApiError> {
-    let (rotation, limits) = (body.rotation, body.limits.unwrap_or_default());
+    let rotation = body.rotation;
+    let limits = body.limits.unwrap_or_default();
     reject_next_at(rotation.and_then(|rotation| rotation.next_at))?;
     let export = match (body.export, body.exportable) {
         (Some(export), Some(exportable)) if exportable == (export == Export::None) => {
@@ -140,7 +141,8 @@ pub(super) fn key_filter(call: &RestRequest) -> Result<KeyFilter, ApiError> {
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (filter, page) = (key_filter(&call)?, pagination::page(&call)?);
+    let filter = key_filter(&call)?;
+    let page = pagination::page(&call)?;
     let response = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
     Reply::from_read(response, |(keys, last)| {
         let keys = keys.into_iter().map(render::key).collect();
@@ -163,7 +165,9 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let body = call.json()?;
-    let (life, patch, name) = (life_patch(&body), key_patch(body)?, call.key_name()?);
+    let life = life_patch(&body);
+    let patch = key_patch(body)?;
+    let name = call.key_name()?;
     change_reply(
         dispatcher
             .dispatch(&call.request, &UpdateKey { name, patch, life, accept_exposure: None })
@@ -184,7 +188,8 @@ pub(crate) async fn set_primary(
     call: RestRequest,
 ) -> HandlerResult {
     let wire::SetPrimary { version } = call.json()?;
-    let (name, version) = (call.key_name()?, Version(version));
+    let name = call.key_name()?;
+    let version = Version(version);
     change_reply(dispatcher.dispatch(&call.request, &SetPrimary { name, version }).await)
 }
 

@@ -35,7 +35,8 @@ pub(crate) async fn public_key(
             .filter(|it| *it > 0)
             .ok_or_else(|| ApiError::malformed("`version` must be a positive integer"))
     });
-    let (name, version) = (call.key_name()?, version.transpose()?.map(Version));
+    let name = call.key_name()?;
+    let version = version.transpose()?.map(Version);
     Reply::from_read(
         dispatcher.dispatch(&call.request, &ShowPublicKey { name, version }).await?,
         |it| {
@@ -102,7 +103,8 @@ pub(crate) async fn certificates(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, page) = (call.key_name()?, pagination::page(&call)?);
+    let name = call.key_name()?;
+    let page = pagination::page(&call)?;
     Reply::from_read(
         dispatcher.dispatch(&call.request, &ListCertificates { name, page }).await?,
         |(chains, last)| {

@@ -38,7 +38,8 @@ pub(crate) async fn decrypt(dispatcher: Dispatcher<Services>, call: RestRequest)
     let name = call.key_name()?;
     let wire::RawDecrypt { ciphertext, mode, padding, iv, aad, version, accept_compromised } =
         call.json()?;
-    let (cipher, version) = (cipher(mode, padding, iv, aad), version.map(Version));
+    let cipher = cipher(mode, padding, iv, aad);
+    let version = version.map(Version);
     let item = RawDecryptItem { ciphertext: ciphertext.0, cipher, version, accept_compromised };
     let result = dispatcher.dispatch(&call.request, &RawDecrypt { name, item }).await?;
     with_secret(result, |result, plaintext, _| Plaintext {

@@ -61,7 +61,8 @@ pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn unwrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::Unwrap>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::Unwrap>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item = UnwrapItem {
         wrapped: body.wrapped.0,
@@ -73,7 +74,8 @@ pub(crate) async fn unwrap(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json_or_default::<wire::ExportRequest>()?);
+    let name = call.key_name()?;
+    let body = call.json_or_default::<wire::ExportRequest>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item = ExportItem {
         version: body.version.map(Version),
@@ -102,7 +104,8 @@ pub(crate) async fn import_parameters(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json_or_default::<wire::ImportParametersRequest>()?);
+    let name = call.key_name()?;
+    let body = call.json_or_default::<wire::ImportParametersRequest>()?;
     let request = MakeImportParameters {
         options: None,
         name,
@@ -120,7 +123,8 @@ pub(crate) async fn import_parameters(
 }
 
 pub(crate) async fn import(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::Import>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::Import>()?;
     let item = ImportItem {
         reports_wrong_material: false,
         // A malformed import id gets the same error as an unknown one.
@@ -133,7 +137,8 @@ pub(crate) async fn import(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn back_up(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json_or_default::<wire::KeyBackupRequest>()?);
+    let name = call.key_name()?;
+    let body = call.json_or_default::<wire::KeyBackupRequest>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let backup = dispatcher.dispatch(&call.request, &BackUpKey { name, recipient }).await?.into();
     Reply::json(&wire::KeyBackup { backup })
@@ -158,7 +163,8 @@ pub(crate) async fn backup_recipient(
 }
 
 pub(crate) async fn migrate(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, body) = (call.key_name()?, call.json::<wire::MigrateKey>()?);
+    let name = call.key_name()?;
+    let body = call.json::<wire::MigrateKey>()?;
     let mut key = gateway::default_key(name, Some(body.algorithm));
     if body.algorithm.family() == Family::Rsa {
         key.purpose = Purpose::SignAndEncrypt;

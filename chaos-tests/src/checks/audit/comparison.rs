@@ -238,6 +238,7 @@ pub(super) fn audit_action(action: Action) -> &'static str {
 
 fn describe(leaf: &Leaf) -> String {
     let key = leaf.keys.first().map(|key| format!(" {} v{}", key.name, key.version));
-    let (key, outcome) = (key.unwrap_or_default(), leaf.stamp.outcome.as_str());
+    let key = key.unwrap_or_default();
+    let outcome = leaf.stamp.outcome.as_str();
     format!("{}{key}: {outcome} {}", leaf.action, leaf.reason).trim_end().to_owned()
 }

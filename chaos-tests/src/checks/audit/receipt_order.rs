@@ -35,7 +35,8 @@ pub(super) fn uses_while_revoked(history: &History) -> Vec<Violation> {
 /// Returns the successful uses whose receipt follows the revocation of their principal's access.
 /// The receipts must be in log order.
 pub(super) fn uses_without_access(receipts: &[Receipt<'_>]) -> Vec<Violation> {
-    let (mut revocations, mut violations) = (HashMap::new(), Vec::new());
+    let mut revocations = HashMap::new();
+    let mut violations = Vec::new();
     for &(index, operation) in receipts.iter().filter(|(_, it)| it.outcome.is_ok()) {
         let Some(principal) = &operation.principal else { continue };
         if operation.action.revokes_access() {

@@ -85,7 +85,8 @@ impl Events {
 
     pub(super) fn lift(&mut self, entry: usize) {
         for event in [self.call[entry], self.r#return[entry]] {
-            let (before, after) = (self.previous[event], self.next[event]);
+            let before = self.previous[event];
+            let after = self.next[event];
             self.next[before] = after;
             self.previous[after] = before;
         }
@@ -94,7 +95,8 @@ impl Events {
     /// Reinserts the call and return events that the last `lift` removed.
     pub(super) fn unlift(&mut self, entry: usize) {
         for event in [self.r#return[entry], self.call[entry]] {
-            let (before, after) = (self.previous[event], self.next[event]);
+            let before = self.previous[event];
+            let after = self.next[event];
             self.next[before] = event;
             self.previous[after] = event;
         }

@@ -204,7 +204,8 @@ fn legal_concurrent_histories_pass_every_check() {
 /// history that fails the revocation check must also fail the linearizability check.
 #[test]
 fn violations_in_concurrent_histories_are_caught() {
-    let (mut planted, mut caught) = (0, 0);
+    let mut planted = 0;
+    let mut caught = 0;
     for seed in 0..100 {
         let mut history = Simulation::new(seed).run(4, 200);
         let denied: Vec<_> = (0..history.0.len())

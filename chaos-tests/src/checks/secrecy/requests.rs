@@ -52,7 +52,8 @@ pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) -> Op
 pub(super) async fn decrypted_backup(client: &Client) -> Result<impl Read + use<>, CanaryError> {
     let identities = Identities::generate();
     let recipients = identities.recipients().iter().map(ToString::to_string).collect();
-    let (mut download, mut bytes) = (client.backup(&MakeBackup { recipients }).await?, Vec::new());
+    let mut download = client.backup(&MakeBackup { recipients }).await?;
+    let mut bytes = Vec::new();
     while let Some(chunk) = download.next().await? {
         bytes.extend_from_slice(&chunk);
     }

@@ -42,7 +42,8 @@ impl Injection<'_> {
         files: DataFiles,
         start_isolated: bool,
     ) -> Result<(), RunError> {
-        let (run, index) = (self.run, self.targets[0]);
+        let run = self.run;
+        let index = self.targets[0];
         let node = &run.cluster.nodes[index];
         self.kill_targets().await?;
         let damaged_files = self.damage_files(node, damage, files).await?;
@@ -96,7 +97,8 @@ impl Injection<'_> {
         damage: Damage,
         files: DataFiles,
     ) -> Result<usize, RunError> {
-        let (replica, copy) = (node.data_dir.join("replica"), node.config.with_file_name("older"));
+        let replica = node.data_dir.join("replica");
+        let copy = node.config.with_file_name("older");
         if damage == Damage::Rollback {
             block_in_place(|| copy_directory(&replica, &copy))?;
             self.start_targets().await?;

@@ -50,7 +50,8 @@ impl Prober {
         let poller = Poller::new(REACTION_TIMEOUT);
         loop {
             let leader = run.leader().filter(|leader| *leader < run.cluster.shape.nodes);
-            let (node, key) = (leader.unwrap_or(0), new_key_name(run));
+            let node = leader.unwrap_or(0);
+            let key = new_key_name(run);
             let created = caller.create(node, &key).await;
             if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
                 return Ok(Some(Self { caller: Arc::new(caller), value, latency_max }));
@@ -76,7 +77,8 @@ impl Prober {
         code: Option<&str>,
         limit: Duration,
     ) -> Result<(), RunError> {
-        let (poller, started) = (Poller::new(limit), Instant::now());
+        let poller = Poller::new(limit);
+        let started = Instant::now();
         loop {
             let sent = Instant::now();
             let outcome = self.send(run, probe, node).await;
@@ -85,7 +87,8 @@ impl Prober {
                 Outcome::Refused(actual) => code == Some(actual),
                 Outcome::Unknown => false,
             };
-            let (elapsed, latency) = (started.elapsed(), sent.elapsed());
+            let elapsed = started.elapsed();
+            let latency = sent.elapsed();
             let name = &run.cluster.nodes[node].name;
             if is_expected && latency > self.latency_max {
                 let reason =
@@ -110,7 +113,8 @@ impl Prober {
         for delay in REVOCATION_DELAYS_MS {
             sleep(Duration::from_millis(delay)).await;
             for node in 0..run.cluster.shape.kek_holders() {
-                let (caller, value) = (Arc::clone(&self.caller), self.value.clone());
+                let caller = Arc::clone(&self.caller);
+                let value = self.value.clone();
                 run.probes.spawn(async move {
                     let describe = caller.act(node, &value.key, Action::Describe);
                     tokio::join!(caller.decrypt(node, &value), describe);
@@ -128,7 +132,8 @@ fn new_key_name(run: &RunState) -> String {
 impl Injection<'_> {
     /// Waits for each expected reaction, and records those that do not come in time.
     pub(super) async fn check_expectations(&self) {
-        let (run, expect) = (self.run, &self.scheduled.fault.expect);
+        let run = self.run;
+        let expect = &self.scheduled.fault.expect;
         let limit = expect.within.map_or(REACTION_TIMEOUT, |span| Duration::from_millis(span.0));
         if expect.exits == Some(true) {
             let has_exited = || self.nodes().all(|node| !node.is_running());
@@ -282,7 +287,8 @@ impl Injection<'_> {
         limit: Duration,
         condition: impl Fn() -> bool,
     ) {
-        let (poller, mut result) = (Poller::new(limit), Ok(()));
+        let poller = Poller::new(limit);
+        let mut result = Ok(());
         while result.is_ok() && !condition() {
             result = poller.retry(problem).await;
         }

@@ -32,7 +32,9 @@ impl Injection<'_> {
     }
 
     pub(super) async fn reset_connections(&mut self) {
-        let (run, seed, links) = (self.run, self.scheduled.seed, self.target_links(Link::CUT));
+        let run = self.run;
+        let seed = self.scheduled.seed;
+        let links = self.target_links(Link::CUT);
         let reset_repeatedly = async {
             let mut random = Random::new(seed);
             loop {
@@ -116,7 +118,8 @@ mod tests {
     #[test]
     fn partitions_block_the_documented_directions_and_add_up() {
         let links = |shape| partition_links(shape, &[0], &[0, 1, 2], &mut Random::new(1));
-        let (inbound, outbound) = (links(PartitionShape::Inbound), links(PartitionShape::Outbound));
+        let inbound = links(PartitionShape::Inbound);
+        let outbound = links(PartitionShape::Outbound);
         assert_eq!(blocked(&inbound), [(1, 0), (2, 0)]);
         assert_eq!(blocked(&outbound), [(0, 1), (0, 2)]);
         assert_eq!(combine([inbound, outbound].iter()), links(PartitionShape::Isolate));

@@ -36,7 +36,8 @@ impl Injection<'_> {
     /// Starts a node, and kills it shortly after it has logged `message`.
     async fn interrupt_startup(&mut self, index: usize, message: &str) -> Result<(), RunError> {
         let node = &self.run.cluster.nodes[index];
-        let (offset, started) = (node.log_len(), Instant::now());
+        let offset = node.log_len();
+        let started = Instant::now();
         self.run.cluster.start_node(index)?;
         while !node.log_since(offset)?.contains(message) && node.is_running() {
             if started.elapsed() > RESTART_TIMEOUT {

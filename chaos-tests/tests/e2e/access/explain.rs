@@ -23,7 +23,8 @@ struct Fixture {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_explained_to_auditors_and_not_to_callers() {
     let cluster = one_node(Minting::Within).await;
-    let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+    let root = TestCaller::root(&cluster);
+    let signer = Signer::es256("https://corp.test");
     root.put_issuer("corp", &signer.issuer()).await.ok();
     root.namespace("a").await;
     let binding = text(&root.bind("a", STAFF, "user").await.ok()["id"]).to_owned();

@@ -20,7 +20,8 @@ use crate::e2e::support::figure;
 async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let mut cluster = one_node(Minting::Open).await;
     cluster.disable_login_throttling(0).await;
-    let (document, mut lines) = (document(&cluster).await, lines::all());
+    let document = document(&cluster).await;
+    let mut lines = lines::all();
     let operations = Operation::all(&document);
     let served: BTreeSet<_> = operations.iter().map(Operation::line).collect();
     let listed: BTreeSet<_> = lines.iter().map(|line| line.operation).collect();
@@ -30,7 +31,8 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
         "operations in only one of the API and matrix.txt: {unmatched:?}"
     );
 
-    let (fixture, mut tally) = (MatrixFixture::create(&cluster).await, Tally::default());
+    let fixture = MatrixFixture::create(&cluster).await;
+    let mut tally = Tally::default();
     let mut documented = BTreeSet::new();
     // Test the operations on per-key access policies last, because they change how `/v1/decrypt`
     // responds. Once any key has its own policy, that route must identify the ciphertext's key
@@ -144,7 +146,8 @@ enum CallerKind {
 
 impl Row<'_> {
     async fn check(&self, tally: &mut Tally) {
-        let (cases, body) = (self.cases(), self.body());
+        let cases = self.cases();
+        let body = self.body();
         let requests = self.callers().into_iter().map(async |(caller_name, caller, kind)| {
             let mut responses = Vec::new();
             for case in &cases {
@@ -161,8 +164,8 @@ impl Row<'_> {
                 tally.responses += 1;
                 if code != expected || !response.as_ref().is_none_or(|it| self.explains_denial(it))
                 {
-                    let (id, detail) =
-                        (self.operation.id, response.as_ref().map(TestResponse::detail));
+                    let id = self.operation.id;
+                    let detail = response.as_ref().map(TestResponse::detail);
                     let call = &case.call;
                     tally.faults.push(format!(
                         "{id}, {call}, {caller_name}: {code} {detail:?}, not {expected}"

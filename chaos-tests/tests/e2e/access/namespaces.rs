@@ -49,7 +49,8 @@ async fn namespaces_are_isolated() {
 
     // Idempotency keys are scoped to a namespace, so the same request creates a key in each.
     let once = root.with_header("idempotency-key", "once");
-    let (first, second) = (json!({"name": "twice"}), json!({"name": "twice"}));
+    let first = json!({"name": "twice"});
+    let second = json!({"name": "twice"});
     assert_ne!(once.key("a", first).await["id"], once.key("b", second).await["id"]);
 }
 
@@ -72,7 +73,8 @@ async fn tenant_sees_only_its_own_resources(root: &TestCaller, name: &str, tenan
     let mut tokens = field_values(&tokens["tokens"], "id");
     tokens.retain(|id| name != "default" || *id != root.id());
     assert_eq!(tokens, [tenant.id()]);
-    let (published, own) = (get("jwks").await, get("keys/s/public-key").await);
+    let published = get("jwks").await;
+    let own = get("keys/s/public-key").await;
     assert_eq!(field_values(&published["keys"], "x"), [text(&own["jwk"]["x"])]);
 
     let used = tenant.encrypt(name, "k").await.assert_code("ok").leaf();

@@ -37,8 +37,8 @@ struct Balancer {
 impl Balancer {
     async fn start(own: Ipv4Addr, node: SocketAddr, first: &'static [u8]) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
-        let (address, mut task) =
-            (listener.local_addr().expect("the listener is bound"), JoinSet::new());
+        let address = listener.local_addr().expect("the listener is bound");
+        let mut task = JoinSet::new();
         task.spawn(async move {
             let mut relays = JoinSet::<io::Result<_>>::new();
             while let Ok((mut near, _)) = listener.accept().await {
@@ -59,7 +59,8 @@ impl Balancer {
 async fn only_trusted_proxies_set_the_source_and_operators_end_a_lockout() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    let (by_header, by_protocol) = ((leader + 1) % 3, (leader + 2) % 3);
+    let by_header = (leader + 1) % 3;
+    let by_protocol = (leader + 2) % 3;
     cluster.reconfigure(by_header, |text| text.replace("[api]\n", TRUSTED_PROXY_CONFIG)).await;
     let relaying = format!("{TRUSTED_PROXY_CONFIG}proxy_protocol = true\n");
     cluster.reconfigure(by_protocol, |text| text.replace("[api]\n", &relaying)).await;
@@ -82,7 +83,8 @@ async fn only_trusted_proxies_set_the_source_and_operators_end_a_lockout() {
     ];
     for (number, (node, from, first, forwarded_for, source)) in calls.into_iter().enumerate() {
         let node = cluster.nodes[node].address.parse().expect("an address");
-        let (balancer, id) = (Balancer::start(from, node, first).await, format!("call-{number}"));
+        let balancer = Balancer::start(from, node, first).await;
+        let id = format!("call-{number}");
         let caller = Client::builder([balancer.address.to_string()]).ca_file(&cluster.ca);
         let caller = caller.and_then(|it| it.token(&cluster.token).build()).expect("a client");
         let caller = caller.pinned(0).with_header("x-forwarded-for", forwarded_for);
@@ -121,8 +123,8 @@ async fn only_trusted_proxies_set_the_source_and_operators_end_a_lockout() {
 }
 
 async fn recorded_source(auditor: &Client, request_id: &str) -> String {
-    let (query, deadline) =
-        ([("request_id", Some(request_id.to_owned()))], Instant::now() + WAIT_TIMEOUT);
+    let query = [("request_id", Some(request_id.to_owned()))];
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(entry) = auditor.audit_entries(&query).await.expect("entries").entries.pop() {
             return entry.source;
@@ -152,7 +154,8 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let client = connect(&node_files, &bootstrapped).await;
     assert_eq!(client.settings().await.expect("settings").minting, Some(Minting::Within));
 
-    let (recover, file) = ("recover-access --config config.toml", "--change recovery.json");
+    let recover = "recover-access --config config.toml";
+    let file = "--change recovery.json";
     assert_fails(&run_local(&format!("{recover} --operator-key a.pem")).await, "1 of 2 signatures");
     assert_fails(
         &run_local(&format!("{recover} --operator-key a.pem --ttl 25h")).await,

@@ -48,7 +48,8 @@ const STEPS: [Step; 15] = {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_walks_never_escalate_privileges() {
-    let (seed, walks) = (Random::seed(), size("CHAOS_WALKS", 10));
+    let seed = Random::seed();
+    let walks = size("CHAOS_WALKS", 10);
     let mut fixture = WalkFixture::create(Minting::Within, seed).await;
     let kinds = BTreeSet::from(STEPS).len();
     while fixture.walks < walks || fixture.done.len() < kinds {
@@ -157,12 +158,14 @@ impl WalkFixture {
     async fn create(minting: Minting, seed: u64) -> Self {
         let mut cluster = one_node(minting).await;
         cluster.disable_login_throttling(0).await;
-        let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+        let root = TestCaller::root(&cluster);
+        let signer = Signer::es256("https://corp.test");
         root.put_issuer("corp", &signer.issuer()).await.ok();
         for name in NAMESPACES {
             root.namespace(name).await;
         }
-        let (random, done) = (Random::new(seed), BTreeMap::new());
+        let random = Random::new(seed);
+        let done = BTreeMap::new();
         Self { cluster, root, signer, random, walks: 0, done, rejected: 0, probed: 0 }
     }
 
@@ -170,7 +173,8 @@ impl WalkFixture {
     /// how.
     async fn walk(&mut self) -> Option<String> {
         self.walks += 1;
-        let (mut walk, probes) = (self.begin().await, probes());
+        let mut walk = self.begin().await;
+        let probes = probes();
         let all = (0..probes.len()).collect();
         let first = rights(&walk.credentials[0], &all).await.expect("the credential is valid");
         let lacked = &all - &first;
@@ -184,7 +188,8 @@ impl WalkFixture {
             self.probed += permitted.len() * lacked.len();
             for (caller, gained) in walk.credentials.iter().zip(&permitted) {
                 if let Some(probe) = gained.iter().flatten().next() {
-                    let (who, call) = (&caller.principal, &probes[*probe].0);
+                    let who = &caller.principal;
+                    let call = &probes[*probe].0;
                     return Some(format!("{who} may {call} after\n{}", walk.calls.join("\n")));
                 }
             }
@@ -201,8 +206,9 @@ impl WalkFixture {
     /// Sets up a user (a token or a group member) with random roles, and some machines that the
     /// user does not own.
     async fn begin(&mut self) -> Walk {
-        let (mut walk, root, name) =
-            (Walk::default(), self.root.clone(), format!("w{}", self.walks));
+        let mut walk = Walk::default();
+        let root = self.root.clone();
+        let name = format!("w{}", self.walks);
         let mut holders = Vec::new();
         if self.random.percent(50) {
             let jwt = self.signer.jwt_with(&name, &json!({"groups": [name]}));
@@ -236,8 +242,8 @@ impl WalkFixture {
         for namespace in NAMESPACES {
             let machine = root.machine(namespace, &name).await;
             if self.random.percent(50) {
-                let (scope, role) =
-                    (self.pick_str(&NAMESPACES), self.pick_str(&["user", "officer", "admin"]));
+                let scope = self.pick_str(&NAMESPACES);
+                let role = self.pick_str(&["user", "officer", "admin"]);
                 root.bind(scope, &machine, role).await.ok();
                 walk.calls.push(format!("{machine} of {namespace} begins as {role} of {scope}"));
             }
@@ -309,8 +315,8 @@ impl WalkFixture {
             Step::Login => ("POST", "/v1/auth/login".into(), self.try_pick(&walk.logins)?.clone()),
             Step::Policy => {
                 let key = format!("{namespace}/keys/k");
-                let (scope, id) =
-                    (*self.pick(&[scope, scope, namespace, &key]), self.random.index(4));
+                let scope = *self.pick(&[scope, scope, namespace, &key]);
+                let id = self.random.index(4);
                 let statements: Vec<_> =
                     (0..=self.random.index(5) / 4).map(|_| self.statement(walk, scope)).collect();
                 (
@@ -326,7 +332,8 @@ impl WalkFixture {
 
     fn statement(&mut self, walk: &Walk, scope: &str) -> String {
         let subject = self.pick(&walk.subjects);
-        let (named, is_group) = (uid(subject), subject.starts_with("group:"));
+        let named = uid(subject);
+        let is_group = subject.starts_with("group:");
         let (principal, is_named) = match self.random.index(10) {
             0 => ("principal".to_owned(), false),
             1 => (format!("principal is {}", self.pick_str(&["User", "Service", "Token"])), false),

@@ -19,7 +19,8 @@ const DENIALS_PER_SECOND: u64 = 100;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_throttled_address_can_still_use_valid_credentials() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+    let root = TestCaller::root(&cluster);
+    let signer = Signer::es256("https://corp.test");
     root.put_issuer("corp", &signer.issuer()).await.ok();
     root.machine("default", "robot").await;
     let whoami = |caller: &TestCaller| caller.call("GET /v1/auth/self");
@@ -28,7 +29,8 @@ async fn a_throttled_address_can_still_use_valid_credentials() {
             TestCaller::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
         // Use a real token id with a wrong secret. The failures must not lock out the real token.
         let wrong = address.with_token(&format!("sr.{}.{}", root.id(), "A".repeat(43)));
-        let (started, failures) = (Instant::now(), exhaust(&wrong).await);
+        let started = Instant::now();
+        let failures = exhaust(&wrong).await;
         let refilled = started.elapsed().as_secs() + 1;
         assert!((FAILURES..=FAILURES + refilled).contains(&failures), "429 after {failures}");
 
@@ -86,9 +88,10 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     let cluster = one_node(Minting::Within).await;
     let root = TestCaller::root(&cluster);
     root.namespace("default").await;
-    let (officer, quiet) =
-        (root.token("default", &["officer"]).await, root.token("default", &[]).await);
-    let (denials, started) = (size("CHAOS_DENIALS", 2000) as u64, Instant::now());
+    let officer = root.token("default", &["officer"]).await;
+    let quiet = root.token("default", &[]).await;
+    let denials = size("CHAOS_DENIALS", 2000) as u64;
+    let started = Instant::now();
     let request =
         stream::iter(0..denials).map(|_| officer.encrypt("default", "k")).buffer_unordered(64);
     let with_receipt = request.fold(0, async |count, response| {
@@ -106,7 +109,9 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     // summaries. Returns the number of individual records, of summaries, and of denials that the
     // summaries count.
     let recorded = async || {
-        let (mut single, mut counting, mut counted) = (0, 0, 0);
+        let mut single = 0;
+        let mut counting = 0;
+        let mut counted = 0;
         each_entry(&cluster.client(), |entry| {
             if entry.principal == officer.principal && entry.outcome != "done" {
                 match entry.details.get("count") {

@@ -78,8 +78,10 @@ fn assert_contains_all(output: &str, expected: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_recipe_permits_its_purpose_and_no_more() {
-    let (fixture, provider) = (ShellFixture::new().await, Provider::start().await);
-    let (corp, kubernetes) = (Signer::es256(&provider.url), Signer::es256(KUBERNETES));
+    let fixture = ShellFixture::new().await;
+    let provider = Provider::start().await;
+    let corp = Signer::es256(&provider.url);
+    let kubernetes = Signer::es256(KUBERNETES);
     provider.publish(&[&corp]);
     fixture.write("k8s.json", json!({"keys": [kubernetes.jwk()]}).to_string());
     fixture
@@ -166,7 +168,8 @@ async fn access_commands_report_their_effects() {
         &["entity Key in [Namespace]"],
     );
 
-    let (open, frozen) = ("minting is open", "these namespaces are frozen: shop");
+    let open = "minting is open";
+    let frozen = "these namespaces are frozen: shop";
     fixture.admin("strongroom namespace freeze shop", 0).await;
     assert_contains_all(
         &fixture.admin("strongroom status", 0).await,

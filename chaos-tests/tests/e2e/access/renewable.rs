@@ -23,8 +23,9 @@ async fn a_renewable_token_renews_only_itself_and_needs_no_approval() {
         assert_eq!(ann.audit_record(&created).await.details.contains_key("renewable"), renewable);
         ann.with_token_from(&created.ok())
     };
-    let (renewable, other, ordinary) =
-        (create(true).await, create(true).await, create(false).await);
+    let renewable = create(true).await;
+    let other = create(true).await;
+    let ordinary = create(false).await;
     let renew = async |caller: &TestCaller, token: &TestCaller| {
         caller.send(&format!("POST /v1/tokens/{}/renew", token.id()), json!({"ttl": "9d"})).await
     };

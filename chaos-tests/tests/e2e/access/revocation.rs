@@ -50,8 +50,10 @@ const REVOCATION_KINDS: [RevocationKind; 11] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_released_behind_a_revocation_of_access() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * REVOCATION_KINDS.len()), BTreeMap::new());
-    let (mut late_calls, mut pauses) = (0, 0);
+    let rounds = size("CHAOS_ROUNDS", 2 * REVOCATION_KINDS.len());
+    let mut revoked = BTreeMap::new();
+    let mut late_calls = 0;
+    let mut pauses = 0;
     for number in 0..rounds {
         let Round { caller, namespace, revocation: (call, body), expected_code } =
             Round::prepare(&cluster, number).await;
@@ -100,7 +102,8 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
     }
 
     await_copies(&cluster).await;
-    let (mut released, mut superseded) = (BTreeMap::<_, usize>::new(), 0);
+    let mut released = BTreeMap::<_, usize>::new();
+    let mut superseded = 0;
     each_entry(&cluster.client(), |entry| {
         let Some((leaf, kind)) = revoked.get(&entry.principal) else { return };
         superseded += usize::from(entry.outcome == "superseded");
@@ -133,15 +136,17 @@ impl Round {
     /// selects how access is revoked, and whether the caller uses its credential directly or a
     /// login session obtained with it.
     async fn prepare(cluster: &DevCluster, number: usize) -> Self {
-        let (kind, pass) =
-            (REVOCATION_KINDS[number % REVOCATION_KINDS.len()], number / REVOCATION_KINDS.len());
-        let (root, name) = (TestCaller::root(cluster), format!("r{number}"));
+        let kind = REVOCATION_KINDS[number % REVOCATION_KINDS.len()];
+        let pass = number / REVOCATION_KINDS.len();
+        let root = TestCaller::root(cluster);
+        let name = format!("r{number}");
         let prefix = scope_path(&name);
         root.namespace(&name).await;
-        let (signer, remaining_key) =
-            (Signer::es256("https://corp.test"), Signer::es256("https://corp.test"));
+        let signer = Signer::es256("https://corp.test");
+        let remaining_key = Signer::es256("https://corp.test");
         let jwt = signer.jwt_with(&name, &json!({"groups": [name]}));
-        let (authority, uri) = (Authority::new("corp"), format!("spiffe://corp.test/{name}"));
+        let authority = Authority::new("corp");
+        let uri = format!("spiffe://corp.test/{name}");
         let certificate = authority.certificate(&[Name::Uri(&uri)]);
 
         let (mut caller, login) = if matches!(
@@ -242,8 +247,9 @@ impl EncryptClients {
         let calls = Arc::new(Mutex::new(Some((0..count).map(|_| Vec::new()).collect::<Vec<_>>())));
         let mut tasks = JoinSet::new();
         for number in 0..count {
-            let (calls, caller, namespace) =
-                (Arc::clone(&calls), caller.at(number % 3), namespace.to_owned());
+            let calls = Arc::clone(&calls);
+            let caller = caller.at(number % 3);
+            let namespace = namespace.to_owned();
             tasks.spawn(async move {
                 loop {
                     let sent_at = Instant::now();

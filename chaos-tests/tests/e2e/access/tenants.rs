@@ -22,7 +22,8 @@ async fn sessions_are_cluster_scoped(root: &TestCaller, anonymous: &TestCaller) 
     let signer = Signer::eddsa("https://idp.test");
     root.put_issuer("idp", &signer.issuer()).await.ok();
     let login = anonymous.login(json!({"method": "jwt", "jwt": signer.jwt("one")})).await.ok();
-    let (session, tenant) = (root.with_token_from(&login), root.token("default", &["admin"]).await);
+    let session = root.with_token_from(&login);
+    let tenant = root.token("default", &["admin"]).await;
     let end = format!("DELETE /v1/tokens/{}", text(&login["id"]));
     assert_eq!(tenant.call("GET /v1/tokens?kind=session").await.ok()["tokens"], json!([]));
     tenant.call(&end).await.assert_code("forbidden");
@@ -71,7 +72,8 @@ async fn a_new_token_cannot_escape_a_forbid(root: &TestCaller) {
 }
 
 async fn a_namespace_shows_only_its_own_data(root: &TestCaller, anonymous: &TestCaller) {
-    let (auditor, parent) = (root.token("a", &["auditor"]).await, root.token("a", &["user"]).await);
+    let auditor = root.token("a", &["auditor"]).await;
+    let parent = root.token("a", &["user"]).await;
     root.bind("b", &parent.principal, "officer").await.ok();
     let listed = auditor.call("GET /v1/namespaces/a/tokens").await.ok().to_string();
     assert!(listed.contains(parent.id()) && !listed.contains("officer"), "{listed}");

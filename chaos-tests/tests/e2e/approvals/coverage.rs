@@ -19,10 +19,8 @@ async fn every_way_to_destroy_export_or_widen_access_waits_and_no_revocation_doe
     ann.key("default", json!({"name": "kek", "algorithm": "aes-256-kwp"})).await;
     ann.call("POST /v1/keys/old/rotate").await.ok();
     let machine = ann.machine("default", "robot").await;
-    let (token, renewed) = (
-        ann.token("default", &["user"]).await,
-        ann.send("POST /v1/tokens", json!({"name": "r", "ttl": "1h"})).await.ok(),
-    );
+    let token = ann.token("default", &["user"]).await;
+    let renewed = ann.send("POST /v1/tokens", json!({"name": "r", "ttl": "1h"})).await.ok();
     team.enable_dual_control();
 
     for (call, body) in [
@@ -148,8 +146,8 @@ async fn secrets_are_not_stored_and_an_exempt_program_needs_no_approval() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_admin_authorizes_a_secret_for_a_machine_with_more_rights() {
     let team = Team::start(1).await;
-    let (first, second) =
-        (team.ann.token("default", &["admin"]).await, team.bob.token("default", &["admin"]).await);
+    let first = team.ann.token("default", &["admin"]).await;
+    let second = team.bob.token("default", &["admin"]).await;
     team.ann.namespace("default").await;
     let machine = first.machine("default", "robot").await;
     second.bind("default", &machine, "user").await.ok();
@@ -180,7 +178,8 @@ async fn after_a_restore_rules_stay_requests_are_gone_and_the_operators_regain_a
     run_cli(cluster, &format!("backup --recipient {} --out backup", new_recipient(cluster)), 0);
     assert!(restore(cluster, "").await.contains("recover-access --administrator"));
 
-    let (root, ann) = (TestCaller::root(cluster), signed_token(cluster, " --administrator ann"));
+    let root = TestCaller::root(cluster);
+    let ann = signed_token(cluster, " --administrator ann");
     root.call(&format!("GET {}", path(&before))).await.assert_code("not_found");
     let token = held(root.mint("default", &["user"]).await);
     approve(&ann, &token).await.ok();

@@ -34,8 +34,9 @@ async fn check_log(
     person_of: &BTreeMap<String, usize>,
     needed: usize,
 ) -> BTreeMap<String, String> {
-    let (mut requesters, mut approvers, mut executions) =
-        (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
+    let mut requesters = BTreeMap::new();
+    let mut approvers = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut executions = BTreeMap::new();
     let mut has_rule = false;
     each_entry(&team.cluster.client(), |entry: AuditEntry| {
         if !["done", "released"].contains(&&*entry.outcome) {
@@ -81,7 +82,8 @@ async fn check_log(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_random_histories_every_effect_follows_its_approvals() {
-    let (team, mut random) = (prepare(3, 2).await, Random::new(Random::seed()));
+    let team = prepare(3, 2).await;
+    let mut random = Random::new(Random::seed());
     let mut callers = vec![(0, team.ann.clone()), (1, team.bob.clone()), (2, team.cyd.clone())];
     for (person, caller) in callers.clone() {
         let child = json!({"name": "child", "roles": ["officer"], "parent": "self", "ttl": "1h"});
@@ -128,8 +130,10 @@ async fn in_random_histories_every_effect_follows_its_approvals() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_request_executes_once_while_the_leader_is_killed() {
-    let (mut team, mut random) = (prepare(3, 1).await, Random::new(Random::seed()));
-    let (kills, mut rotations) = (size("CHAOS_KILLS", 20), 0);
+    let mut team = prepare(3, 1).await;
+    let mut random = Random::new(Random::seed());
+    let kills = size("CHAOS_KILLS", 20);
+    let mut rotations = 0;
     for round in 0..kills {
         let is_rotation = round % 2 == 0;
         let pending = held(
@@ -139,10 +143,11 @@ async fn each_request_executes_once_while_the_leader_is_killed() {
         );
         approve(&team.bob, &pending).await.ok();
         rotations += usize::from(is_rotation);
-        let (leader, call) =
-            (team.cluster.leader().await, format!("POST {}/execute", path(&pending)));
+        let leader = team.cluster.leader().await;
+        let call = format!("POST {}/execute", path(&pending));
         let send = |node: usize| {
-            let (client, call) = (team.ann.at(node).client, call.clone());
+            let client = team.ann.at(node).client;
+            let call = call.clone();
             tokio::spawn(async move {
                 client.send(request(&call, &Value::Null)).await.is_ok_and(|it| it.status == 200)
             })

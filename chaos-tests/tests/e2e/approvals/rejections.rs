@@ -24,10 +24,10 @@ async fn nobody_gets_around_a_rule() {
     let secret = ann.secret("default", "robot").await.ok();
     let login = json!({"method": "machine", "machine": "robot", "secret": secret["secret"]});
     let bobs_machine = ann.with_token_from(&ann.login(login).await.ok());
-    let (bobs_token, bobs_user) =
-        (bob.token("default", &["officer"]).await, bob.token("default", &["user"]).await);
-    let (delegate, other_delegate) =
-        (root.token("default", &["officer"]).await, root.token("default", &["officer"]).await);
+    let bobs_token = bob.token("default", &["officer"]).await;
+    let bobs_user = bob.token("default", &["user"]).await;
+    let delegate = root.token("default", &["officer"]).await;
+    let other_delegate = root.token("default", &["officer"]).await;
     let second_token_of_ann = signed_token(cluster, " --administrator ann");
     for name in
         ["own", "hash", "target", "revoked", "two", "late", "rejected", "other", "delegated"]

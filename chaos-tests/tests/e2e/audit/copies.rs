@@ -27,7 +27,8 @@ use crate::e2e::support::{figure, metric, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
-    let (count, segment_leaves) = (size("CHAOS_USES", 3_000), size("CHAOS_SEGMENT", 256));
+    let count = size("CHAOS_USES", 3_000);
+    let segment_leaves = size("CHAOS_SEGMENT", 256);
     let mut cluster = start_with_encrypts(
         &ClusterOptions { nodes: 1, segment_leaves, ..ClusterOptions::default() },
         0,
@@ -35,7 +36,8 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     .await;
     run_cli(&cluster, "key create seldom", 0);
     run_cli(&cluster, "data-key --key seldom", 0);
-    let (client, leaves) = (cluster.client(), encrypt_times(&cluster, count).await);
+    let client = cluster.client();
+    let leaves = encrypt_times(&cluster, count).await;
     figure("leaves", leaves);
     cluster.kill(0);
     let started = Instant::now();
@@ -70,7 +72,8 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
 
     let workload = WorkloadOptions { clients: 4, rate: u32::MAX, ..WorkloadOptions::default() };
     let mut load = Load::mixed(&cluster, &workload, 1);
-    let (new_node, started) = (cluster.start_joining_node("n2").await, Instant::now());
+    let new_node = cluster.start_joining_node("n2").await;
+    let started = Instant::now();
     let id = admit(&cluster, &new_node).await;
     new_node.add_to_cluster(&mut cluster, id);
     eventually_within(Duration::from_mins(10), "two copies", async || {
@@ -153,8 +156,8 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     cluster.make_leader(2).await;
     cluster.kill(0);
     cluster.await_exit(0).await;
-    let (listener, serving) =
-        (TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap(), Arc::clone(&tamperer));
+    let listener = TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap();
+    let serving = Arc::clone(&tamperer);
     tokio::spawn(async move {
         serving.member.peers.serve(listener, serving.clone(), CancellationToken::new()).await;
     });
@@ -189,7 +192,8 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
 async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let mut cluster =
         start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, 600).await;
-    let (client, folder) = (cluster.client(), cluster.folder().to_owned());
+    let client = cluster.client();
+    let folder = cluster.folder().to_owned();
     let earlier = client.cosigned_checkpoint().await.unwrap();
     fs::write(folder.join("earlier"), &earlier).unwrap();
     let output = run_cli(&cluster, "backup keygen --out identity", 0);
@@ -216,7 +220,8 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     cluster.kill(0);
     cluster.await_exit(0).await;
     fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
-    let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
+    let config = cluster.nodes[0].config.display();
+    let key = cluster.operator_key.display();
     let restore = format!(
         "restore --config {config} --from backup --identity identity --operator-key {key} --audit backups"
     );

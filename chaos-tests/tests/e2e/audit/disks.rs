@@ -22,7 +22,8 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     let mut cluster = start_with_encrypts(&small_segments(), 0).await;
     run_cli(&cluster, "cluster settings --audit-retention forever", 0);
     run_cli(&cluster, "key create other", 0);
-    let (client, dir) = (cluster.client(), cluster.folder().join("audit"));
+    let client = cluster.client();
+    let dir = cluster.folder().join("audit");
     fs::create_dir(&dir).unwrap();
     let disk = Ext4::mount_at(&dir, 2_048).unwrap();
     for node in 0..3 {
@@ -55,7 +56,8 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
     disk.limit_free_space(None).unwrap();
     await_state("ok").await;
-    let (direct, last) = (cluster.direct(0), AtomicUsize::new(0));
+    let direct = cluster.direct(0);
+    let last = AtomicUsize::new(0);
     let served = stream::iter(0..20_000).for_each_concurrent(200, async |number| {
         if number == 5_000 {
             disk.limit_free_space(Some(0)).unwrap();
@@ -88,8 +90,8 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
     let program = Release::V0_1.program();
-    let (mut cluster, mut disks) =
-        (DevCluster::start_release(&ReleaseOptions::new(&program)).await, Vec::new());
+    let mut cluster = DevCluster::start_release(&ReleaseOptions::new(&program)).await;
+    let mut disks = Vec::new();
     run_cli(&cluster, "key create k", 0);
     for node in 0..3 {
         cluster.kill(node);
@@ -99,7 +101,8 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
         // Leave slightly more free space than the node's 512 MiB reserve.
         disks[node].limit_free_space(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64)).unwrap();
     }
-    let (direct, keys) = (cluster.direct(cluster.leader().await), AtomicUsize::new(0));
+    let direct = cluster.direct(cluster.leader().await);
+    let keys = AtomicUsize::new(0);
     let fill = async |_| loop {
         let name = format!("key-{}", keys.fetch_add(1, Ordering::Relaxed));
         let key = CreateKey { name, description: Some("d".repeat(1_000)), ..CreateKey::default() };
@@ -127,7 +130,8 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
         cluster.restart(node).await;
     }
     until_status(&cluster, "format 5", Duration::from_mins(1), |status| status.format == 5).await;
-    let (count, direct) = (size("CHAOS_USES", 2_000), cluster.direct(cluster.leader().await));
+    let count = size("CHAOS_USES", 2_000);
+    let direct = cluster.direct(cluster.leader().await);
     let responses =
         stream::iter(0..count).map(|_| direct.call::<Value>(encrypt())).buffer_unordered(200);
     responses.for_each(async |response| assert!(response.unwrap().head.leaf.is_some())).await;

@@ -37,18 +37,14 @@ impl EncryptLoad {
 
     async fn with_key(cluster: &DevCluster, key: Value) -> Self {
         change(&cluster.client(), Method::POST, "/v1/keys", key).await;
-        let (observations, mut tasks) = (
-            Arc::new(Mutex::new(Observations {
-                token: cluster.token.clone(),
-                ..Observations::default()
-            })),
-            JoinSet::new(),
-        );
+        let observations = Arc::new(Mutex::new(Observations {
+            token: cluster.token.clone(),
+            ..Observations::default()
+        }));
+        let mut tasks = JoinSet::new();
         for caller in 0..clients(12) as usize {
-            let (observations, client) = (
-                Arc::clone(&observations),
-                cluster.client_with(Duration::from_secs(12)).pinned(caller % 3),
-            );
+            let observations = Arc::clone(&observations);
+            let client = cluster.client_with(Duration::from_secs(12)).pinned(caller % 3);
             tasks.spawn(async move {
                 while !observations.lock().unwrap().stop {
                     let (id, token) = {
@@ -102,7 +98,8 @@ impl EncryptLoad {
         self.1.join_all().await;
         let observations = std::mem::take(&mut *self.0.lock().unwrap());
         await_copies(cluster).await;
-        let (mut released, mut unknown) = (BTreeMap::new(), 0);
+        let mut released = BTreeMap::new();
+        let mut unknown = 0;
         each_entry(&cluster.client(), |entry| {
             if entry.action == "encrypt" && !entry.details.contains_key("count") {
                 let id: u64 = entry.request_id.parse().unwrap();
@@ -155,8 +152,8 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
     for node in others {
         cluster.pause(node);
     }
-    let (started, alone) =
-        (Instant::now(), cluster.client_with(Duration::from_secs(12)).pinned(leader));
+    let started = Instant::now();
+    let alone = cluster.client_with(Duration::from_secs(12)).pinned(leader);
     // SIGSTOP takes a moment to pause the followers, so the first requests may still succeed.
     let rejection = loop {
         if let Err(rejection) = alone.call::<Value>(encrypt()).await {
@@ -176,23 +173,25 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
 async fn no_successful_operation_is_logged_after_a_revocation() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let callers = EncryptLoad::start(&cluster).await;
-    let (mut disabled_ranges, mut revoked, mut late) =
-        (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let mut disabled_ranges = BTreeMap::new();
+    let mut revoked = BTreeMap::new();
+    let mut late = BTreeSet::new();
     let all = cluster.client();
     for round in 0..size("CHAOS_ROUNDS", 30) {
         let (token, _) =
             change(&all, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
         callers.observations().token = token["token"].as_str().unwrap().into();
         callers.await_progress().await;
-        let (mut client, mut paused) = (all.clone(), None);
+        let mut client = all.clone();
+        let mut paused = None;
         if round % 100 < 3 {
             let leader = *paused.insert(cluster.leader().await);
             cluster.pause(leader);
             client =
                 all.starting_at(cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await);
         }
-        let (id, path) =
-            (token["id"].as_str().unwrap(), ["/v1/keys/k", "/v1/keys/k/versions/1"].get(round % 3));
+        let id = token["id"].as_str().unwrap();
+        let path = ["/v1/keys/k", "/v1/keys/k/versions/1"].get(round % 3);
         let (_, leaf) = match path {
             Some(path) => {
                 change(&client, Method::POST, &format!("{path}/disable"), Value::Null).await

@@ -46,7 +46,8 @@ fn checked_report(cluster: &DevCluster, options: &str) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_report_agrees_with_the_log_and_the_inventory() {
     let team = Team::start(3).await;
-    let (cluster, ann) = (&team.cluster, &team.ann);
+    let cluster = &team.cluster;
+    let ann = &team.ann;
     cluster.make_leader(0).await;
     run_cli(cluster, "cluster settings --min-destruction-after 1s", 0);
     ann.namespace("billing").await;
@@ -268,7 +269,8 @@ async fn an_edited_report_fails_verification() {
     checked_report(&cluster, "");
     let older_proof = read(&cluster, "out/report.json").split_once('\n').unwrap().1.to_owned();
     checked_report(&cluster, "");
-    let (json, html) = (read(&cluster, "out/report.json"), read(&cluster, "out/report.html"));
+    let json = read(&cluster, "out/report.json");
+    let html = read(&cluster, "out/report.html");
     let (report, proof) = json.split_once('\n').unwrap();
     let edit_proof = |edit: &dyn Fn(&mut Value)| {
         let mut file: Value = serde_json::from_str(&json).unwrap();

@@ -75,7 +75,8 @@ async fn records_list_the_signers_and_their_reason() {
     let keys = name_operators(&cluster);
     assert_eq!(signed(&cluster, "rotate_operators").await.1, "handover");
     assert_eq!(signed(&cluster, "name_operators").await.1, "naming");
-    let (config, cyd) = (cluster.nodes[0].config.display().to_string(), &keys[2][..16]);
+    let config = cluster.nodes[0].config.display().to_string();
+    let cyd = &keys[2][..16];
     let taken = run_cli(
         &cluster,
         &format!("cluster operators name ann={cyd} --operator-key ann --operator-key bob"),
@@ -157,8 +158,8 @@ async fn recover_takes_signatures_from_other_machines() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_auditor_lists_sinks_without_the_credentials_in_their_urls() {
     let cluster = one_node(Minting::Open).await;
-    let (root, url) =
-        (TestCaller::root(&cluster), format!("https://{}/hook/secret", cluster.nodes[0].address));
+    let root = TestCaller::root(&cluster);
+    let url = format!("https://{}/hook/secret", cluster.nodes[0].address);
     root.send(
         "POST /v1/audit/sinks",
         json!({"id": "s", "kind": "webhook", "options": {"url": url, "secret": "0123456789abcdef"}}),

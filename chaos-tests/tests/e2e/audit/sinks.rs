@@ -22,7 +22,8 @@ use crate::e2e::support::{figure, metric, size};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_sink_gets_every_leaf() {
     let mut cluster = start_with_encrypts(&ClusterOptions::default(), 20).await;
-    let (client, folder) = (cluster.client(), cluster.folder().to_owned());
+    let client = cluster.client();
+    let folder = cluster.folder().to_owned();
     let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
         Receivers::start(&folder).await;
     let received_file = |name: &str| folder.join(format!("{name}.got"));
@@ -62,8 +63,8 @@ async fn every_kind_of_sink_gets_every_leaf() {
         fs::write(folder.join("down"), "").unwrap();
         let rejected = encrypt_times(&cluster, 300).await;
         eventually("the outage shows", async || {
-            let (dead, alive) =
-                (client.sink("webhook").await.unwrap(), client.sink("file").await.unwrap());
+            let dead = client.sink("webhook").await.unwrap();
+            let alive = client.sink("file").await.unwrap();
             dead.failure.is_some_and(|message| message.contains("503")) && alive.position > rejected
         })
         .await;
@@ -132,8 +133,9 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
             it.replace("files = \"/\"", &format!("hosts = ['{own}', 'siem.invalid']"))
         })
         .await;
-    let (client, url, outside) =
-        (cluster.client(), format!("http://{own}"), cluster.folder().join("outside"));
+    let client = cluster.client();
+    let url = format!("http://{own}");
+    let outside = cluster.folder().join("outside");
     let rejected = async |method, path: &str, body: Value, message: &str| {
         let request =
             Request::change(method, format!("/v1/audit/{path}")).unwrap().json(&body).unwrap();
@@ -202,7 +204,8 @@ async fn a_sink_gets_leaves_that_its_node_dropped_for_space() {
             && cluster.client().audit().await.unwrap().copies == 2
     })
     .await;
-    let (short, other) = (&cluster.nodes[0].address, &cluster.nodes[1].address);
+    let short = &cluster.nodes[0].address;
+    let other = &cluster.nodes[1].address;
     assert!(run_cli(&cluster, &format!("audit show 7 --addr {short}"), 2).contains("audit status"));
     for command in ["show 7 --proof", "search --action create_key", "export --jsonl all"] {
         run_cli(&cluster, &format!("audit {command} --addr {short},{other}"), 0);
@@ -253,8 +256,8 @@ async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
         })
         .await;
     }
-    let (client, witness) =
-        (cluster.client(), json!({"url": format!("http://{http}"), "vkey": receivers.vkey}));
+    let client = cluster.client();
+    let witness = json!({"url": format!("http://{http}"), "vkey": receivers.vkey});
     change(&client, Method::PATCH, "/v1/audit/witnesses", json!({"witnesses": [witness]})).await;
     eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
         .await;

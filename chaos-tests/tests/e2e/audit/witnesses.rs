@@ -11,7 +11,8 @@ use crate::e2e::support::figure;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
     let mut cluster = start_with_encrypts(&small_segments(), 300).await;
-    let (client, folder) = (cluster.client(), cluster.folder().to_owned());
+    let client = cluster.client();
+    let folder = cluster.folder().to_owned();
     client.cosigned_checkpoint().await.unwrap();
     let (Receivers { http, vkey, .. }, _running) = Receivers::start(&folder).await;
     let aics = Witness::init(&client.audit().await.unwrap(), &folder).await;
@@ -30,10 +31,8 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
     // witness has cosigned, and must learn that from the witness.
     run_cli(&cluster, "audit witnesses remove aics.example", 0);
     run_cli(&cluster, &add, 0);
-    let (export, verify) = (
-        "audit export --force --jsonl log",
-        format!("audit verify log --witness {vkey} --witness {}", aics.vkey),
-    );
+    let export = "audit export --force --jsonl log";
+    let verify = format!("audit verify log --witness {vkey} --witness {}", aics.vkey);
     run_cli(&cluster, export, 0);
     assert!(run_cli(&cluster, &verify, 0).contains("ml-dsa.example, aics.example"));
     eventually("enough", async || client.audit().await.unwrap().state == "ok").await;
@@ -78,7 +77,8 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
         .unwrap();
     assert!(pruned.details["missed by sink s"].starts_with("7-"), "{pruned:?}");
 
-    let (_serving, got) = (aics.serve(), folder.join("s.got"));
+    let _serving = aics.serve();
+    let got = folder.join("s.got");
     fs::remove_file(folder.join("down")).unwrap();
     eventually("both cosign again", async || have_cosigned(last).await).await;
     run_cli(&cluster, export, 0);
@@ -93,7 +93,8 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn early_pruning_needs_operator_and_member_signatures() {
     let cluster = start_with_encrypts(&small_segments(), 900).await;
-    let (client, key) = (cluster.client(), cluster.operator_key.display());
+    let client = cluster.client();
+    let key = cluster.operator_key.display();
     await_copies(&cluster).await;
     let seldom = serde_json::json!({"development": false, "audit": {"cosign_interval": "1h"}});
     client.update_settings(&serde_json::from_value(seldom).unwrap()).await.unwrap();

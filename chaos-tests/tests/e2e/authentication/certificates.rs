@@ -30,7 +30,8 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         ("email", SubjectSource::Email, "user:email/alice@corp.test"),
         ("cn", SubjectSource::CommonName, "service:cn/app"),
     ] {
-        let (root, second) = (Authority::new(issuer), Authority::new(issuer));
+        let root = Authority::new(issuer);
+        let second = Authority::new(issuer);
         fixture.put_issuer(issuer, &root.issuer(from)).await;
         let own = root.certificate(&names);
         let caller = fixture.assert_authenticated(&own).await;
@@ -129,7 +130,8 @@ async fn spiffe(fixture: &AuthFixture) -> usize {
 /// Checks that the node closes a connection when its client certificate expires. The client never
 /// closes it, and the idle timeouts are longer than the test.
 async fn connections_end_with_their_certificate(fixture: &AuthFixture) {
-    let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
+    let root = Authority::new("Short");
+    let name = [Uri(WORKLOAD)];
     fixture.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
     for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {
         let certificate = root.certificate_during(&name, now() - 60..end);

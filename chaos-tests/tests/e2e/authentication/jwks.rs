@@ -138,7 +138,8 @@ async fn a_bad_response_changes_no_key(fixture: &AuthFixture) {
 }
 
 async fn a_provider_is_trusted_by_its_ca_only(fixture: &AuthFixture) {
-    let (provider, other) = (Provider::start_tls().await, Provider::start_tls().await);
+    let provider = Provider::start_tls().await;
+    let other = Provider::start_tls().await;
     let key = Signer::es256(&provider.url);
     provider.publish(&[&key]);
     for ca_pem in [None, other.ca_pem.clone()] {
@@ -154,7 +155,8 @@ async fn a_flood_of_unknown_kids_causes_one_fetch_a_minute(fixture: &AuthFixture
     let (provider, key) = &register_provider(fixture, "corp", |issuer| issuer).await;
     let addresses = size("CHAOS_KIDS", 300).div_ceil(KIDS_PER_ADDRESS);
     let span = Duration::from_secs(size("CHAOS_FLOOD_S", 0) as u64);
-    let (started, claims) = (Instant::now(), &key.claims("alice", &json!({})));
+    let started = Instant::now();
+    let claims = &key.claims("alice", &json!({}));
     let flood = stream::iter(0..addresses).for_each_concurrent(16, async |address| {
         let [done, all] = [address, addresses].map(|count| u32::try_from(count).unwrap());
         tokio::time::sleep_until(started + span * done / all).await;
@@ -170,7 +172,8 @@ async fn a_flood_of_unknown_kids_causes_one_fetch_a_minute(fixture: &AuthFixture
         client.with_token(&key.jwt("alice")).unwrap().whoami().await.unwrap();
     });
     flood.await;
-    let (elapsed, fetches) = (started.elapsed(), provider.fetches() as u64 - 1);
+    let elapsed = started.elapsed();
+    let fetches = provider.fetches() as u64 - 1;
     figure("unknown kids, all refused", addresses * KIDS_PER_ADDRESS);
     figure(&format!("fetches that they caused in {elapsed:.0?}"), fetches);
     assert!((1..=1 + elapsed.as_secs() / 60).contains(&fetches), "{fetches} in {elapsed:?}");

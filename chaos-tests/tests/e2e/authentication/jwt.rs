@@ -45,7 +45,8 @@ async fn invalid_jwts_get_the_same_error_from_every_node(fixture: &AuthFixture) 
         assert_eq!(caller.principal, "user:corp/alice");
     }
 
-    let (elsewhere, attacker) = (Provider::start().await, Signer::es256(&url));
+    let elsewhere = Provider::start().await;
+    let attacker = Signer::es256(&url);
     elsewhere.publish(&[&attacker]);
     let cases = [
         wrong_claims(ecdsa, &fixture.url("unknown"), &partner),
@@ -128,7 +129,8 @@ fn wrong_algorithms(rsa: &Signer, ecdsa: &Signer) -> Cases {
 }
 
 fn wrong_signatures(key: &Signer, attacker: &Signer) -> Cases {
-    let (claims, bob_jwt) = (key.claims("alice", &json!({})), key.jwt("bob"));
+    let claims = key.claims("alice", &json!({}));
+    let bob_jwt = key.jwt("bob");
     let [head, _, signature] = bob_jwt.split('.').collect::<Vec<_>>()[..] else { unreachable!() };
     let signed = format!("{head}.{}", encoded(claims.to_string()));
     [
@@ -177,8 +179,8 @@ fn pem(rsa: &Signer) -> String {
 }
 
 async fn groups_and_a_second_factor_count_for_their_own_issuer_only(fixture: &AuthFixture) {
-    let (home_signer, guest_signer) =
-        (Signer::es256(&fixture.url("home")), Signer::eddsa(&fixture.url("guest")));
+    let home_signer = Signer::es256(&fixture.url("home"));
+    let guest_signer = Signer::eddsa(&fixture.url("guest"));
     fixture.put_issuer("home", &home_signer.issuer()).await;
     fixture.put_issuer("guest", &guest_signer.issuer()).await;
     fixture.bind_user("user:home/alice").await;
@@ -210,7 +212,8 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(fixture: &Au
         (&home_signer, "bob", json!({"groups": ["payments"], "mfa": true}), false),
         (&home_signer, "bob", json!({"groups": ["sales"], "amr": ["mfa"]}), false),
     ] {
-        let (jwt, description) = (key.jwt_with(subject, &claims), format!("{} {claims}", key.url));
+        let jwt = key.jwt_with(subject, &claims);
+        let description = format!("{} {claims}", key.url);
         assert_eq!(fixture.can_encrypt(&jwt).await, encrypts, "{subject} of {description}");
         let session = fixture.login(TestCredential::Nothing, &jwt_login(&jwt)).await;
         assert_eq!(

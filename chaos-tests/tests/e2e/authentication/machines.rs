@@ -159,8 +159,8 @@ async fn sealed(fixture: &AuthFixture) {
 }
 
 async fn revocations(fixture: &AuthFixture) {
-    let (revoked, remaining) =
-        (secret(fixture, "app", json!({})).await, secret(fixture, "app", json!({})).await);
+    let revoked = secret(fixture, "app", json!({})).await;
+    let remaining = secret(fixture, "app", json!({})).await;
     let id = revoked["secret"].as_str().unwrap().split('.').nth(1).unwrap();
     fixture.admin.revoke_machine_secret("app", id).await.unwrap();
     fixture.assert_login_rejected("a revoked secret", TestCredential::Nothing, &revoked).await;

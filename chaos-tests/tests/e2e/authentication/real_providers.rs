@@ -204,7 +204,8 @@ async fn by_device(fixture: &AuthFixture, scripts: &Path) {
 /// Checks that the cluster accepts access tokens from the OAuth client credentials grant. The mock
 /// provider signs with each of its keys in turn, which exercises every signature algorithm.
 async fn access_tokens(fixture: &AuthFixture, mock: &ProviderProcess) {
-    let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
+    let web = Web::new(None).unwrap();
+    let url = format!("{}/token", mock.url);
     let token = async |audience| {
         let form = [("grant_type", "client_credentials"), ("aud", audience)];
         let response: Value = web.post(&url, &form).await.unwrap().json().unwrap();

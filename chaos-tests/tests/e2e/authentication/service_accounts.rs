@@ -127,8 +127,10 @@ async fn by_review_with_the_token_of_the_node(
     other: &Provider,
     key: &Signer,
 ) {
-    let (server, folder) = (Provider::start_tls().await, fixture.cluster.folder());
-    let (token_file, ca_file) = (folder.join("token"), folder.join("kubernetes.pem"));
+    let server = Provider::start_tls().await;
+    let folder = fixture.cluster.folder();
+    let token_file = folder.join("token");
+    let ca_file = folder.join("kubernetes.pem");
     fs::write(&token_file, "of-the-node\n").unwrap();
     fs::write(&ca_file, server.ca_pem.as_ref().unwrap()).unwrap();
     let table = format!(
@@ -137,7 +139,8 @@ async fn by_review_with_the_token_of_the_node(
         token_file.display(),
         ca_file.display()
     );
-    let (second, reviewer_file) = (Provider::start().await, folder.join("reviewer"));
+    let second = Provider::start().await;
+    let reviewer_file = folder.join("reviewer");
     fs::write(&reviewer_file, "of-the-reviewer\r\n").unwrap();
     let table =
         format!("\n[access]\nreviewers = ['{}/={}']{table}", second.url, reviewer_file.display());

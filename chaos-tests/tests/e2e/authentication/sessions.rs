@@ -43,8 +43,8 @@ async fn login(fixture: &AuthFixture, key: &Signer, subject: &str) -> Session {
 async fn a_login_gives_no_more_than_its_jwt(fixture: &AuthFixture, key: &Signer) {
     let jwt = key.jwt_with("alice", &json!({"groups": ["ops"], "amr": ["mfa"]}));
     let session = fixture.login(TestCredential::Nothing, &jwt_login(&jwt)).await;
-    let (jwt_caller, session_caller) =
-        (fixture.assert_authenticated(&jwt).await, fixture.assert_authenticated(&session).await);
+    let jwt_caller = fixture.assert_authenticated(&jwt).await;
+    let session_caller = fixture.assert_authenticated(&session).await;
     assert_eq!(session_caller.expires_at, Some(session.expires_at));
     assert_eq!(wire::Caller { expires_at: jwt_caller.expires_at, ..session_caller }, jwt_caller);
     assert!(session.expires_at.0 <= Time::now().0 + 3_600_000);
@@ -71,7 +71,8 @@ async fn a_login_gives_no_more_than_its_jwt(fixture: &AuthFixture, key: &Signer)
 }
 
 async fn logout(fixture: &AuthFixture, key: &Signer) {
-    let (first, second) = (login(fixture, key, "bob").await, login(fixture, key, "bob").await);
+    let first = login(fixture, key, "bob").await;
+    let second = login(fixture, key, "bob").await;
     fixture.client(fixture.follower().await, (&first).into()).await.logout().await.unwrap();
     fixture.assert_rejected("after logout", &first).await;
     fixture.assert_authenticated(&second).await;
@@ -88,7 +89,8 @@ async fn block_credential(fixture: &AuthFixture, credential: &[u8]) {
 }
 
 async fn a_refused_jwt(fixture: &AuthFixture, key: &Signer) {
-    let (jwt, other_session) = (key.jwt("carol"), login(fixture, key, "carol").await);
+    let jwt = key.jwt("carol");
+    let other_session = login(fixture, key, "carol").await;
     let session = fixture.login(TestCredential::Nothing, &jwt_login(&jwt)).await;
     fixture.assert_authenticated(&jwt).await;
     block_credential(fixture, jwt.as_bytes()).await;
@@ -118,7 +120,8 @@ fn malleated_jwts(jwt: &str) -> [(&'static str, String); 2] {
 }
 
 async fn a_revoked_principal(fixture: &AuthFixture, key: &Signer) {
-    let (jwt, session) = (key.jwt("dave"), login(fixture, key, "dave").await);
+    let jwt = key.jwt("dave");
+    let session = login(fixture, key, "dave").await;
     fixture.assert_authenticated(&jwt).await;
     let revocation = RevokePrincipal { principal: "user:corp/dave".to_owned(), not_before: None };
     fixture.admin.revoke_principal(&revocation).await.unwrap();
@@ -169,7 +172,8 @@ async fn a_changed_or_deleted_issuer(fixture: &AuthFixture) {
     fixture.put_issuer("partner", &changed).await;
     fixture.assert_rejected("a session of a changed issuer", &session).await;
 
-    let (jwt, session) = (key.jwt("erin"), login(fixture, &key, "erin").await);
+    let jwt = key.jwt("erin");
+    let session = login(fixture, &key, "erin").await;
     fixture.assert_authenticated(&jwt).await;
     fixture.admin.delete_issuer("partner").await.unwrap();
     fixture.assert_rejected("a JWT of a deleted issuer", &jwt).await;
@@ -181,7 +185,8 @@ async fn a_changed_or_deleted_issuer(fixture: &AuthFixture) {
 /// Checks that a throttled address can still use valid credentials, even ones that no node has seen
 /// before.
 async fn from_an_address_that_failed_too_often(fixture: &AuthFixture, key: &Signer) {
-    let (shared, root) = (Ipv4Addr::new(127, 7, 0, 1), Authority::new("Neighbours"));
+    let shared = Ipv4Addr::new(127, 7, 0, 1);
+    let root = Authority::new("Neighbours");
     fixture.put_issuer("neighbours", &root.issuer(SubjectSource::Dns)).await;
     let expired = key.jwt_with("frank", &json!({"iat": 1_000, "exp": 2_000}));
     for node in [fixture.cluster.leader().await, fixture.follower().await] {

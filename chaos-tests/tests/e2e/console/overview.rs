@@ -15,7 +15,8 @@ async fn cli(cluster: &DevCluster, words: &[&str]) -> String {
 
 /// Reads the inventory one key at a time, so that every key is at the edge of a page.
 async fn inventory(caller: &TestCaller, query: &str) -> Vec<String> {
-    let (mut names, mut token) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut token = String::new();
     loop {
         let page = caller.call(&format!("GET /v1/inventory?page_size=1{query}{token}")).await.ok();
         let name = |key: &Value| format!("{}/{}", text(&key["namespace"]), text(&key["name"]));

@@ -18,7 +18,8 @@ fn with_link(link: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_is_no_token_and_works_once_across_all_nodes() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (root, anonymous) = (TestCaller::root(&cluster), TestCaller::anonymous(&cluster));
+    let root = TestCaller::root(&cluster);
+    let anonymous = TestCaller::anonymous(&cluster);
     let link = root.call("POST /v1/auth/links").await.ok();
     let end: Time = text(&link["expires_at"]).parse().unwrap();
     assert!(end.0 <= Time::now().0 + 301_000);
@@ -43,8 +44,8 @@ async fn a_link_is_no_token_and_works_once_across_all_nodes() {
 async fn a_derived_session_has_the_limits_of_its_token_and_ends_with_it() {
     let mut cluster = one_node(Minting::Open).await;
     cluster.disable_login_throttling(0).await;
-    let (root, elsewhere) =
-        (TestCaller::root(&cluster), TestCaller::from_address(&cluster, 9).await);
+    let root = TestCaller::root(&cluster);
+    let elsewhere = TestCaller::from_address(&cluster, 9).await;
     root.namespace("default").await;
     let new = json!({"name": "ann", "roles": ["user"], "ttl": "1h", "source": ["127.0.0.1/32"]});
     let token = root.send("POST /v1/tokens", new).await.ok();

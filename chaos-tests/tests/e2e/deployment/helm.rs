@@ -164,7 +164,8 @@ async fn bootstrap_survives_kills_at_any_moment() {
         return;
     }
     let seed = Random::seed();
-    let (mut random, chart) = (Random::new(seed), chart());
+    let mut random = Random::new(seed);
+    let chart = chart();
     let rounds = size("CHAOS_ROUNDS", 2);
     let mut kills = 0;
     let mut interruptions = 0;
@@ -263,7 +264,8 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
         return;
     }
     let seed = Random::seed();
-    let (mut random, chart) = (Random::new(seed), chart());
+    let mut random = Random::new(seed);
+    let chart = chart();
     let rounds = size("CHAOS_LOSSES", 1);
     for round in 0..rounds {
         println!("round {round}");
@@ -367,7 +369,8 @@ async fn load_credentials(kube: &Namespace) -> ServiceEndpoint {
 
 /// Waits until the cluster consists of exactly `voters` voters, all caught up.
 async fn await_voters(endpoint: &ServiceEndpoint, voters: usize, limit: Duration) -> ClusterStatus {
-    let (client, deadline) = (endpoint.client(), Instant::now() + limit);
+    let client = endpoint.client();
+    let deadline = Instant::now() + limit;
     loop {
         let status = client.cluster().await;
         if let Ok(status) = &status

@@ -40,7 +40,8 @@ async fn only_termination_signals_stop_a_node() {
 async fn log_rotation_and_level_changes_need_no_restart() {
     let folder = tempfile::tempdir().unwrap();
     let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
-    let (log, aside) = (folder.path().join("node.log"), folder.path().join("node.log.1"));
+    let log = folder.path().join("node.log");
+    let aside = folder.path().join("node.log.1");
     append_config(&node_files.config, &format!("[log]\nfile = '{}'\n", log.display()));
     let new_node = node_files.serve().await;
     let level = |level: &'static [&'static str]| {
@@ -146,7 +147,8 @@ async fn exit_codes_identify_errors_that_a_restart_cannot_fix() {
     fs::write(&bad, "[node]\n").unwrap();
     let foreign = folder.path().join("foreign.toml");
     let text = fs::read_to_string(&node_files.config).unwrap();
-    let (data, other) = (node_files.data_dir.display().to_string(), folder.path().join("photos"));
+    let data = node_files.data_dir.display().to_string();
+    let other = folder.path().join("photos");
     fs::create_dir(&other).unwrap();
     fs::write(other.join("cat.jpg"), "").unwrap();
     fs::write(&foreign, text.replace(&data, &other.display().to_string())).unwrap();

@@ -39,7 +39,8 @@ async fn one_follower_campaigns_early_after_a_kill() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resets_cause_no_election_and_a_paused_leader_no_early_one() {
     let (cluster, leader, followers) = start().await;
-    let (before, term) = (early_elections(&cluster, followers).await, cluster.status().await.term);
+    let before = early_elections(&cluster, followers).await;
+    let term = cluster.status().await.term;
     let proxy = cluster.proxy.as_ref().unwrap();
     for _ in 0..10 {
         proxy.partition(&[leader], Link::CUT);

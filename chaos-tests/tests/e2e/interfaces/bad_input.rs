@@ -33,7 +33,8 @@ async fn bad_input_gets_specific_errors_and_changes_nothing() {
             STANDARD.decode(response["ciphertext"].as_str().expect("text")).expect("base64")
         }
     };
-    let (mine, theirs) = (sealed("mine", "aad").await, sealed("theirs", "aad").await);
+    let mine = sealed("mine", "aad").await;
+    let theirs = sealed("theirs", "aad").await;
     let before = client.all_keys(&ListKeys::default()).await.expect("the list");
 
     let mut rows = requests();
@@ -383,7 +384,8 @@ fn requests() -> Vec<Row> {
 /// Returns invalid decrypt requests, all of which must get the same error code.
 fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
     let decrypt = |bytes: &[u8], aad: &str| {
-        let (ciphertext, aad) = (STANDARD.encode(bytes), STANDARD.encode(aad));
+        let ciphertext = STANDARD.encode(bytes);
+        let aad = STANDARD.encode(aad);
         let body = json!({"ciphertext": ciphertext, "aad": aad});
         Request::usage("/v1/keys/mine/decrypt").json(&body).expect("JSON can be written")
     };

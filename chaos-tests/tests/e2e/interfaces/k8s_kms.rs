@@ -44,7 +44,8 @@ struct RunningProvider {
 impl RunningProvider {
     /// Starts a provider for the key `etcd`. `option` says what kind of credential it gets.
     fn start(cluster: &DevCluster, option: &str, credential: &str) -> Self {
-        let (folder, monitoring) = (TempDir::new().unwrap(), reserve_address().to_string());
+        let folder = TempDir::new().unwrap();
+        let monitoring = reserve_address().to_string();
         fs::write(folder.path().join("credential"), credential).unwrap();
         let mut command = Command::new(binary());
         command.args(["k8s-kms", "--socket", "kms.sock", "--key", "etcd", option, "credential"]);
@@ -127,7 +128,8 @@ impl Connection {
 
     /// Asserts that the provider is healthy, and that `Status` and `Encrypt` both name `version`.
     async fn encrypt_under(&self, version: u32) -> EncryptResponse {
-        let (status, encrypted) = (self.status().await, self.encrypt().await.unwrap());
+        let status = self.status().await;
+        let encrypted = self.encrypt().await.unwrap();
         assert_eq!((&*status.version, &*status.healthz), ("v2", "ok"));
         assert_eq!(status.key_id, encrypted.key_id);
         assert!(status.key_id.starts_with(&format!("etcd/v{version}/")), "{}", status.key_id);
@@ -341,13 +343,17 @@ async fn no_decrypt_misses_its_deadline_while_leaders_fail() {
     let kms = provider.connect(KUBERNETES_TIMEOUT).await;
     let encrypted = kms.encrypt_under(1).await;
 
-    let (calls, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let calls = Arc::new(AtomicUsize::new(0));
+    let stop = Arc::new(AtomicBool::new(false));
     let mut callers = JoinSet::new();
     for _ in 0..8 {
-        let (kms, encrypted) = (kms.clone(), encrypted.clone());
-        let (calls, stop) = (Arc::clone(&calls), Arc::clone(&stop));
+        let kms = kms.clone();
+        let encrypted = encrypted.clone();
+        let calls = Arc::clone(&calls);
+        let stop = Arc::clone(&stop);
         callers.spawn(async move {
-            let (mut failures, mut slowest) = (Vec::new(), Duration::ZERO);
+            let mut failures = Vec::new();
+            let mut slowest = Duration::ZERO;
             while !stop.load(Ordering::Relaxed) {
                 let start = Instant::now();
                 match kms.decrypt(&encrypted).await {

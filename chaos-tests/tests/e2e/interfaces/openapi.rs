@@ -33,7 +33,8 @@ async fn a_generated_python_client_works() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn generated_typescript_and_go_clients_work() {
-    let (modules, generator) = (tool("TOURS_TYPESCRIPT"), tool("TOURS_GENERATOR"));
+    let modules = tool("TOURS_TYPESCRIPT");
+    let generator = tool("TOURS_GENERATOR");
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
 
@@ -67,7 +68,8 @@ async fn schemathesis_finds_the_document_true() {
         return;
     }
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (python, schemathesis) = (tools.join("python"), tools.join("schemathesis"));
+    let python = tools.join("python");
+    let schemathesis = tools.join("schemathesis");
     let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
 
     // Schemathesis also sends each request with a bad credential and expects 401, so turn off login
@@ -95,8 +97,10 @@ async fn schemathesis_finds_the_document_true() {
     let bindings: Vec<_> = tokens.iter().flat_map(|it| &it.bindings).map(|it| &*it.id).collect();
     let fuzzer = fuzzer.with_env("TOUR_OWN_BINDINGS", bindings.join(","));
     let fuzzer = fuzzer.with_env("TOUR_QUORUM", quorum.join(","));
-    let (address, ca) = (address(&cluster), cluster.ca.display().to_string());
-    let (header, examples) = (format!("Authorization: Bearer {own}"), size("TOURS_EXAMPLES", 5));
+    let address = address(&cluster);
+    let ca = cluster.ca.display().to_string();
+    let header = format!("Authorization: Bearer {own}");
+    let examples = size("TOURS_EXAMPLES", 5);
     let run = ["--config-file", "judge.toml", "--no-color", "run", "openapi.json"];
     let target = ["--url", &address, "--tls-verify", &ca, "-H", &header, "--request-retries", "3"];
     let examples = examples.to_string();
@@ -127,8 +131,8 @@ async fn run_signed_operations(cluster: &mut DevCluster) -> usize {
     // an operator approves new nodes in advance.
     join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
     let folder = cluster.folder().join("signed");
-    let (kit, change) =
-        (format!("{}/kit", folder.display()), format!("{}/change", folder.display()));
+    let kit = format!("{}/kit", folder.display());
+    let change = format!("{}/change", folder.display());
     let next = format!("{}/next.pem", folder.display());
     std::fs::create_dir_all(&folder).expect("a folder");
     let operators = ["cluster", "operators"];
@@ -176,7 +180,8 @@ async fn every_documented_example_is_well_formed() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.permit_export(&cluster.token).await;
-    let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));
+    let client = cluster.direct(0);
+    let examples = examples(&document(&cluster).await);
     figure("examples asked", examples.len());
     let mut failures = Vec::new();
     for (request, id) in examples {

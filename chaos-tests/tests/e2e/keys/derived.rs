@@ -115,7 +115,8 @@ async fn options_that_do_not_fit_the_key_are_rejected() {
 
     let plain = root.encrypt("default", "k").await.ok()["ciphertext"].clone();
     let long = "AAAA".repeat(2_731);
-    let (invalid, unsupported) = ("invalid_argument", "unsupported_for_key");
+    let invalid = "invalid_argument";
+    let unsupported = "unsupported_for_key";
     for (call, body, code) in [
         ("", json!({"name": "x", "algorithm": "aes-256-siv", "derivation": "context"}), invalid),
         ("", json!({"name": "x", "algorithm": "ed25519", "derivation": "convergent"}), invalid),

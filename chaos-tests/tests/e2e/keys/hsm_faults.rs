@@ -37,7 +37,8 @@ async fn slots_fail_and_heal() {
     }
     for (description, mut times) in std::mem::take(&mut scenario.times) {
         times.sort_unstable();
-        let (median, max) = (times[times.len() / 2], times[times.len() - 1]);
+        let median = times[times.len() / 2];
+        let max = times[times.len() - 1];
         figure(description, format!("median {median} ms, most {max} ms, of {}", times.len()));
     }
     figure("keys made and used in the slots meanwhile", scenario.keys);
@@ -101,8 +102,8 @@ impl HsmScenario {
 
     async fn all_tokens_go_away(&mut self) {
         self.open_peer_connections().await;
-        let (enabled_key, spare) =
-            (self.create_key().await.expect("created"), self.create_key().await);
+        let enabled_key = self.create_key().await.expect("created");
+        let spare = self.create_key().await;
         let spare = spare.expect("created");
         let start = Instant::now();
         for node in self.cluster.alive() {

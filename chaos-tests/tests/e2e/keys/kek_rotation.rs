@@ -41,7 +41,8 @@ async fn a_rotation_under_load_fails_no_request() {
     let quiet_for = Duration::from_secs(size("CHAOS_QUIET_SECONDS", 2) as u64);
     sleep(quiet_for / 2).await;
 
-    let (mut quiet, mut busy) = (operations.during(sleep(quiet_for)).await, Throughput::default());
+    let mut quiet = operations.during(sleep(quiet_for)).await;
+    let mut busy = Throughput::default();
     for rotation in 1..=rotations {
         busy.add(operations.during(rotate(&cluster)).await);
         println!("rotation {rotation} of {rotations} after {:.0} s of them", busy.seconds);
@@ -263,7 +264,9 @@ where
     let next = Arc::new(AtomicUsize::new(0));
     let mut workers = JoinSet::new();
     for _ in 0..16 {
-        let (client, next, work) = (cluster.client(), Arc::clone(&next), work.clone());
+        let client = cluster.client();
+        let next = Arc::clone(&next);
+        let work = work.clone();
         workers.spawn(async move {
             let mut bad = 0;
             loop {
@@ -326,13 +329,16 @@ struct CryptoLoad {
 
 impl CryptoLoad {
     fn start(cluster: &DevCluster, callers: u32) -> Self {
-        let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let done = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for number in 0..callers as usize {
             let client = cluster.direct(number % cluster.nodes.len());
-            let (stop, done) = (Arc::clone(&stop), Arc::clone(&done));
+            let stop = Arc::clone(&stop);
+            let done = Arc::clone(&done);
             running.spawn(async move {
-                let (mut failed, mut key) = (Vec::new(), number);
+                let mut failed = Vec::new();
+                let mut key = number;
                 while !stop.load(Ordering::Relaxed) {
                     key = (key + 1) % ACTIVE_KEYS;
                     match round_trip(&client, &name(key)).await {
@@ -347,7 +353,8 @@ impl CryptoLoad {
     }
 
     async fn during(&self, work: impl Future<Output = ()>) -> Throughput {
-        let (started, before) = (Instant::now(), self.done.load(Ordering::Relaxed));
+        let started = Instant::now();
+        let before = self.done.load(Ordering::Relaxed);
         work.await;
         let operations = self.done.load(Ordering::Relaxed) - before;
         Throughput { operations, seconds: started.elapsed().as_secs_f64() }

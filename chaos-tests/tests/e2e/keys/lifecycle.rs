@@ -28,7 +28,8 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 async fn run_every_lifecycle(hsm: Hsm) {
     let cluster = DevCluster::start(&ClusterOptions { hsm, ..ClusterOptions::default() }).await;
     let other = DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (source, target) = (cluster.client(), other.client());
+    let source = cluster.client();
+    let target = other.client();
     let draft = post(&source, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
     assert_eq!(draft, Err(Code::InvalidArgument));
     cluster.permit_export(&cluster.token).await;
@@ -37,7 +38,8 @@ async fn run_every_lifecycle(hsm: Hsm) {
     let recipient = get(&target, "/v1/backup-recipient").await.unwrap();
     let mut all = Vec::new();
     for (number, (algorithm, purpose)) in kinds().into_iter().enumerate() {
-        let (name, client) = (format!("{algorithm}.{purpose}"), source.starting_at(number % 3));
+        let name = format!("{algorithm}.{purpose}");
+        let client = source.starting_at(number % 3);
         let new =
             json!({"name": name, "algorithm": algorithm, "purpose": purpose, "export": "sealed"});
         let key = create(&client, new).await;
@@ -91,7 +93,8 @@ async fn run_every_lifecycle(hsm: Hsm) {
 async fn every_operation_follows_the_key_state_table() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (client, mut responses) = (cluster.client(), 0);
+    let client = cluster.client();
+    let mut responses = 0;
     allow_all(&client).await;
     for (algorithm, purpose) in kinds() {
         let name = format!("{algorithm}.{purpose}");

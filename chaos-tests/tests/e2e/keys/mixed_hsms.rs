@@ -44,7 +44,8 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
 
     // Each node in turn becomes leader, decrypts with the keys that earlier leaders created, adds
     // its own keys and rotates the KEK.
-    let (keys, mut decrypted) = (size("CHAOS_KEYS", 10), 0);
+    let keys = size("CHAOS_KEYS", 10);
+    let mut decrypted = 0;
     let mut values: Vec<(String, Vec<u8>)> = Vec::new();
     for round in 0..2 {
         for leader in 0..cluster.nodes.len() {

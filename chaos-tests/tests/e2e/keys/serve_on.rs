@@ -37,7 +37,8 @@ async fn the_receiving_node_computes_and_the_audit_record_names_it() {
     for node in 0..3 {
         let response = root.at(node).encrypt("default", "k").await;
         assert_eq!(computed_by(&cluster, &response), node);
-        let (record, id) = (root.audit_record(&response).await, cluster.nodes[node].id.to_string());
+        let record = root.audit_record(&response).await;
+        let id = cluster.nodes[node].id.to_string();
         assert_eq!(record.details.get("computed_by"), (node != leader).then_some(&id));
         let ciphertext = json!({"ciphertext": response.ok()["ciphertext"]});
         root.at(2 - node).send("POST /v1/keys/k/decrypt", ciphertext).await.ok();
@@ -101,7 +102,8 @@ async fn limits_count_the_operations_of_all_nodes_together() {
 
     root.send("PATCH /v1/namespaces/default", json!({"quotas": {"uses_per_second": 1}})).await.ok();
     cluster.await_caught_up().await;
-    let (started, mut served) = (std::time::Instant::now(), 0);
+    let started = std::time::Instant::now();
+    let mut served = 0;
     for node in (0..3).cycle().take(30) {
         let response = root.at(node).encrypt("default", "k").await;
         if response.code() == "ok" {

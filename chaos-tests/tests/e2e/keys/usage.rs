@@ -19,16 +19,16 @@ use crate::e2e::support::{clients, figure, size};
 async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
     const PERIOD_MS: u64 = 1_000;
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (client, stop) = (cluster.client(), AtomicBool::new(false));
+    let client = cluster.client();
+    let stop = AtomicBool::new(false);
     create(&client, json!({"name": "k", "rotation": {"period": "1s"}})).await;
     let callers = join_all((0..clients(8)).map(async |_| {
         while !stop.load(Ordering::Relaxed) {
             drop(client.call::<Value>(encrypt()).await);
         }
     }));
-    let (kills, latest) = (size("CHAOS_KILLS", 2), async || {
-        client.key("k").await.map_or(0, |key| key.primary_version)
-    });
+    let kills = size("CHAOS_KILLS", 2);
+    let latest = async || client.key("k").await.map_or(0, |key| key.primary_version);
     let killer = async {
         for _ in 0..kills {
             let leader = cluster.leader().await;
@@ -42,7 +42,9 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
     tokio::join!(callers, killer);
     let key = patch(&client, "k", json!({"rotation": null})).await.unwrap();
     await_copies(&cluster).await;
-    let (mut released, mut unknown, mut created) = (0, 0, Vec::new());
+    let mut released = 0;
+    let mut unknown = 0;
+    let mut created = Vec::new();
     each_entry(&client, |entry| match (&*entry.action, &*entry.outcome) {
         ("encrypt", "released") => {
             released += 1;
@@ -80,7 +82,9 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_usage_limit_is_exact() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (client, limit, served) = (cluster.client(), size("CHAOS_USES", 500), AtomicUsize::new(0));
+    let client = cluster.client();
+    let limit = size("CHAOS_USES", 500);
+    let served = AtomicUsize::new(0);
     create(&client, json!({"name": "k", "limits": {"uses": limit}})).await;
     let callers = (0..clients(16) as usize).map(async |number| {
         let client = client.starting_at(number % 3);
@@ -129,7 +133,8 @@ async fn a_usage_limit_is_exact() {
 async fn a_key_works_only_within_its_validity_period() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (client, now) = (cluster.client(), now_ms());
+    let client = cluster.client();
+    let now = now_ms();
     let [from, to, end] = [1_000, 4_000, 4_500].map(|ahead| wire::Time(now + ahead));
     create(
         &client,
@@ -153,7 +158,8 @@ async fn a_key_works_only_within_its_validity_period() {
 }
 
 async fn names(client: &Client, query: &str) -> Vec<String> {
-    let (mut names, mut token) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut token = String::new();
     loop {
         let page = get(client, &format!("/v1/keys?page_size=2&{query}{token}")).await.unwrap();
         names.extend(
@@ -172,7 +178,8 @@ async fn names(client: &Client, query: &str) -> Vec<String> {
 async fn lists_are_filtered_and_ordered_among_many_keys() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (client, count) = (cluster.client(), size("CHAOS_KEYS", 2_100));
+    let client = cluster.client();
+    let count = size("CHAOS_KEYS", 2_100);
     // Send no idempotency keys, because their number per principal is limited.
     let fill = |number| {
         client::Request::usage("/v1/keys").json(&json!({"name": format!("k{number}")})).unwrap()

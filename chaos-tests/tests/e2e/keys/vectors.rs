@@ -97,7 +97,8 @@ fn agreements(all: &mut Vec<Vector>) {
     use ecdh::TestName::{EcdhSecp256r1, EcdhSecp384r1, EcdhSecp521r1};
     let mut add = |name, result, algorithm: String, material, public: &[u8], secret: &[u8]| {
         let call = ("agree", json!({"public_key": base64(public)}));
-        let (kind, expected) = ((algorithm, "key_agreement"), ("shared_secret", base64(secret)));
+        let kind = (algorithm, "key_agreement");
+        let expected = ("shared_secret", base64(secret));
         all.push(Vector { name, result, kind, material, call, expected });
     };
     // Each curve's PKCS#8 prefix in hex, to which the private scalar is appended.
@@ -121,7 +122,8 @@ fn agreements(all: &mut Vec<Vector>) {
     }
     let groups = xdh::TestSet::load(xdh::TestName::X25519).unwrap().test_groups;
     for it in groups.iter().flat_map(|group| &group.tests) {
-        let (name, private) = (format!("X25519.{}", it.tc_id), it.private_key.to_vec());
+        let name = format!("X25519.{}", it.tc_id);
+        let private = it.private_key.to_vec();
         add(name, it.result, "x25519".into(), private, &it.public_key, &it.shared_secret);
     }
 }

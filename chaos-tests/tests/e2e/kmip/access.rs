@@ -73,7 +73,8 @@ async fn a_change_in_one_protocol_applies_to_the_other_at_once() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let root = TestCaller::root(&cluster);
     for node in 0..cluster.nodes.len() {
-        let (mut client, key) = (TestClient::new(&cluster, node).await, format!("disk-{node}"));
+        let mut client = TestClient::new(&cluster, node).await;
+        let key = format!("disk-{node}");
         let id = client.create_active([name(&key)]).await;
         let rest = root.at((node + 1) % 3);
         let send = |call: &str, body| rest.send(&format!("POST /v1/keys/{key}/{call}"), body);
@@ -108,7 +109,8 @@ async fn a_change_in_one_protocol_applies_to_the_other_at_once() {
 async fn a_revoked_certificate_loses_its_connections_and_a_renewed_one_keeps_the_objects() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut clients = vec![TestClient::new(&cluster, 0).await];
-    let (id, registered) = (clients[0].create_active([]).await, clients[0].registered.clone());
+    let id = clients[0].create_active([]).await;
+    let registered = clients[0].registered.clone();
     for node in [1, 2] {
         clients.push(TestClient::connect(&cluster, node, registered.clone()).await);
     }
@@ -132,8 +134,8 @@ async fn a_revoked_certificate_loses_its_connections_and_a_renewed_one_keeps_the
 async fn only_the_owner_gets_revokes_and_destroys_until_a_policy_says_otherwise() {
     let cluster = one_node(Minting::Open).await;
     let root = TestCaller::root(&cluster);
-    let (mut owner, mut other) =
-        (TestClient::new(&cluster, 0).await, TestClient::new(&cluster, 0).await);
+    let mut owner = TestClient::new(&cluster, 0).await;
+    let mut other = TestClient::new(&cluster, 0).await;
     let id = owner.create_active([name("shared"), usage_mask(DERIVE_KEY)]).await;
     let wrapping_key = other.create_active([usage_mask(WRAP_KEY)]).await;
     let material = owner.material(&id).await;
@@ -181,7 +183,8 @@ async fn only_the_owner_gets_revokes_and_destroys_until_a_policy_says_otherwise(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restrictions_on_an_object_bind_its_owner() {
     let cluster = one_node(Minting::Open).await;
-    let (root, mut client) = (TestCaller::root(&cluster), TestClient::new(&cluster, 0).await);
+    let root = TestCaller::root(&cluster);
+    let mut client = TestClient::new(&cluster, 0).await;
     let wrapping_key = client.create_active([usage_mask(WRAP_KEY)]).await;
     let sensitive = client.create_active([flag("Sensitive", true), usage_mask(DERIVE_KEY)]).await;
     assert_eq!(client.reason(get(Some(&sensitive))).await, SENSITIVE);

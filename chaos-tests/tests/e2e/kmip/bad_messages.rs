@@ -46,7 +46,8 @@ async fn an_invalid_request_leaves_the_connection_usable() {
     let cluster = one_node(Minting::Open).await;
     let mut client = TestClient::new(&cluster, 0).await;
     let continuation = |option| vec![tag::BATCH_ERROR_CONTINUATION_OPTION.enumeration(option)];
-    let (missing, seed_rng) = (get(Some("unknown")), Operation(0x26, Vec::new()));
+    let missing = get(Some("unknown"));
+    let seed_rng = Operation(0x26, Vec::new());
     let opaque =
         [tag::OPAQUE_DATA_TYPE.enumeration(1), tag::OPAQUE_DATA_VALUE.bytes(&vec![1; 16_385])];
     let too_large = register(object_type::OPAQUE_OBJECT, tag::OPAQUE_OBJECT.structure(opaque), []);

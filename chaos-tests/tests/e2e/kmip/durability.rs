@@ -67,8 +67,10 @@ async fn get_returns_the_same_bytes_after_a_restore() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_backup_carries_the_attributes_to_another_cluster() {
-    let (source, target) = (one_node(Minting::Open).await, one_node(Minting::Open).await);
-    let (from, to) = (TestCaller::root(&source), TestCaller::root(&target));
+    let source = one_node(Minting::Open).await;
+    let target = one_node(Minting::Open).await;
+    let from = TestCaller::root(&source);
+    let to = TestCaller::root(&target);
     source.permit_export(&source.token).await;
     let rack = attribute("x-rack", Value::Integer(7));
     let id = TestClient::new(&source, 0).await.create_active([name("disk"), rack.clone()]).await;

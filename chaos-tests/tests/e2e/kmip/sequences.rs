@@ -201,7 +201,8 @@ async fn the_sequences_of_databases_hypervisors_arrays_and_backup_software_pass(
         ("Veeam", (1, 4), veeam()),
     ];
     for (product, version, steps) in sequences {
-        let (mut client, mut id) = (TestClient::new(&cluster, 0).await, String::new());
+        let mut client = TestClient::new(&cluster, 0).await;
+        let mut id = String::new();
         client.connection.version = version;
         for (number, Step { operations, present, absent }) in (1..).zip(steps) {
             let request = operations

@@ -49,17 +49,16 @@ struct Load {
 
 impl Load {
     fn start(client: &Client, callers: u32, enough: usize) -> Self {
-        let (stop, created) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let created = Arc::new(AtomicUsize::new(0));
         let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
             // A client pinned to one node does not retry, and so sends no idempotency keys. This
             // avoids the server's limit of 10,000 idempotency keys per principal per day.
-            let (client, stop, created) = (
-                client.pinned(caller % client.addresses().len()),
-                Arc::clone(&stop),
-                Arc::clone(&created),
-            );
+            let client = client.pinned(caller % client.addresses().len());
+            let stop = Arc::clone(&stop);
+            let created = Arc::clone(&created);
             let next_key = Arc::clone(&next_key);
             running.spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
@@ -91,12 +90,14 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
-    let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 16));
+    let keys = size("CHAOS_KEYS", 300);
+    let flips = size("CHAOS_FLIPS", 16);
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let scratch = tempfile::tempdir().expect("a folder");
     let scratch_path = |name: &str| scratch.path().join(name);
-    let (identity, other, file) =
-        (scratch_path("identity"), scratch_path("other"), scratch_path("cluster.age"));
+    let identity = scratch_path("identity");
+    let other = scratch_path("other");
+    let file = scratch_path("cluster.age");
     let recipient =
         stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
     stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
@@ -199,7 +200,8 @@ async fn the_age_tool_decrypts_a_backup() {
     let load = Load::start(&cluster.client(), 8, 300);
     until("keys", Duration::from_mins(10), || load.created() == 300).await;
     load.end().await;
-    let (identity, file) = (cluster.folder().join("identity"), cluster.folder().join("backup.age"));
+    let identity = cluster.folder().join("identity");
+    let file = cluster.folder().join("backup.age");
     let recipient =
         stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
     let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
@@ -235,7 +237,9 @@ async fn exports_signed_tombstones(cluster: &DevCluster, out: &Path) {
         let client = client.clone();
         async move { client.key(&format!("key-{number}")).await.expect("the key").id }
     };
-    let (first, second, third) = (key(0).await, key(1).await, key(2).await);
+    let first = key(0).await;
+    let second = key(1).await;
+    let third = key(2).await;
     let state = |id: &str, version: Option<u32>| {
         let mut matching =
             list.tombstones.iter().filter(|it| it.key_id == id && it.version == version);

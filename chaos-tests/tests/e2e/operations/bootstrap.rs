@@ -182,7 +182,8 @@ async fn three_nodes_bootstrap_and_readmit_a_wiped_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn init_with_dual_control_leaves_two_administrators_and_a_rule() {
-    let (mut fixture, folder) = (BootstrapFixture::new(""), tempfile::tempdir().unwrap());
+    let mut fixture = BootstrapFixture::new("");
+    let folder = tempfile::tempdir().unwrap();
     for node in 0..3 {
         fixture.start(node);
     }
@@ -222,7 +223,8 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     let mut fixture = BootstrapFixture::new(more);
     let folder = fixture.folder.path().to_owned();
     let key = folder.join("operator.pem");
-    let (key, signed) = (key.display().to_string(), folder.join("signed"));
+    let key = key.display().to_string();
+    let signed = folder.join("signed");
     fs::create_dir(&signed).expect("a folder");
     fs::copy(folder.join("secret"), signed.join("secret")).expect("copied");
     let out = signed.display().to_string();

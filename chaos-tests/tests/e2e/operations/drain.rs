@@ -27,7 +27,8 @@ async fn a_rolling_restart_fails_no_request() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let balancer = Balancer::start(&cluster);
     let load = Load::start(&cluster, &balancer, clients(16)).await;
-    let (mut drained, mut ended) = (Duration::ZERO, Duration::ZERO);
+    let mut drained = Duration::ZERO;
+    let mut ended = Duration::ZERO;
     let nodes = cluster.nodes.len();
     for node in (0..rounds * nodes).map(|step| step % nodes) {
         let started = Instant::now();
@@ -60,7 +61,8 @@ async fn a_rolling_restart_fails_no_request() {
 async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    let (down, draining) = ((leader + 1) % 3, (leader + 2) % 3);
+    let down = (leader + 1) % 3;
+    let draining = (leader + 2) % 3;
     let name = cluster.nodes[down].name.clone();
     cluster.kill(down);
     cluster.await_exit(down).await;
@@ -106,9 +108,10 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     await_settled(&cluster, draining).await;
 
     // Of two simultaneous drains, one proceeds and the other waits until the first node is back.
-    let (first, second) = (down, draining);
-    let (mut one, mut other) =
-        (DrainCommand::start(&cluster, first), DrainCommand::start(&cluster, second));
+    let first = down;
+    let second = draining;
+    let mut one = DrainCommand::start(&cluster, first);
+    let mut other = DrainCommand::start(&cluster, second);
     let first_went = tokio::select! {
         ended = one.succeeds() => { assert!(ended); true }
         ended = other.succeeds() => { assert!(ended); false }
@@ -124,11 +127,9 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
 
     // A drain normally waits until stopping the node would not break quorum. Draining all nodes at
     // once is taken as a deliberate cluster shutdown, so all three commands must succeed.
-    let (mut a, mut b, mut c) = (
-        DrainCommand::start(&cluster, 0),
-        DrainCommand::start(&cluster, 1),
-        DrainCommand::start(&cluster, 2),
-    );
+    let mut a = DrainCommand::start(&cluster, 0);
+    let mut b = DrainCommand::start(&cluster, 1);
+    let mut c = DrainCommand::start(&cluster, 2);
     let all = async { tokio::join!(a.succeeds(), b.succeeds(), c.succeeds()) };
     let started = Instant::now();
     assert_eq!(timeout(WAIT_TIMEOUT, all).await, Ok((true, true, true)));

@@ -62,8 +62,8 @@ async fn nodes_join_under_load_and_lead() {
 async fn an_invalid_join_token_is_rejected() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (new_node, other) =
-        (cluster.start_joining_node("n2").await, cluster.start_joining_node("n3").await);
+    let new_node = cluster.start_joining_node("n2").await;
+    let other = cluster.start_joining_node("n3").await;
     let valid = join_token(&cluster, &["--name", "n2"]).await;
     let others = join_token(&cluster, &["--name", "n9"]).await;
     let expired = join_token(&cluster, &["--name", "n2", "--ttl", "1s"]).await;
@@ -207,7 +207,8 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
     let foreign = cluster.folder().join("foreign.pem");
     let key = OperatorKey::generate().expect("randomness");
     fs::write(&foreign, key.to_pem().as_bytes()).expect("written");
-    let (foreign, own) = (foreign.to_string_lossy(), cluster.operator_key.to_string_lossy());
+    let foreign = foreign.to_string_lossy();
+    let own = cluster.operator_key.to_string_lossy();
     let approve = async |key: &str, fingerprint: &str| {
         let arguments =
             ["cluster", "approve", name, "--operator-key", key, "--fingerprint", fingerprint];
@@ -229,7 +230,8 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
     let (first, _) = join.fingerprint.split_once('-').expect("groups");
     let approve_with_input = async |script: &str| {
         let arguments = ["cluster", "approve", name, "--operator-key", &*own];
-        let (command, script) = (cluster.cli_command(&arguments).into_std(), script.to_owned());
+        let command = cluster.cli_command(&arguments).into_std();
+        let script = script.to_owned();
         spawn_blocking(move || run_with_input(command, &script)).await.expect("the process exits")
     };
     let (status, output) = approve_with_input("yes").await;

@@ -43,7 +43,8 @@ async fn operators_hand_over_and_two_of_three_admit() {
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let at = |name: &str| text(&cluster.folder().join(name));
     let old = text(&cluster.operator_key);
-    let (keys, change) = (["alice", "bob", "carol"].map(&at), at("change.json"));
+    let keys = ["alice", "bob", "carol"].map(&at);
+    let change = at("change.json");
     let mut prepare: Vec<String> =
         ["cluster", "operators", "prepare", "--threshold", "2", "--out", &change]
             .map(str::to_owned)
@@ -110,7 +111,8 @@ async fn ca_rotation_does_not_affect_clients_with_the_bundle() {
     assert!(new.starts_with("-----BEGIN CERTIFICATE-----"), "{bundle}");
 
     // Use a new connection for each call, because the TLS handshake is what is being tested.
-    let (deadline, mut calls) = (Instant::now() + Duration::from_mins(1), 0);
+    let deadline = Instant::now() + Duration::from_mins(1);
+    let mut calls = 0;
     while trusting(&new).with_deadline(Duration::from_secs(1)).cluster().await.is_err() {
         for _ in 0..5 {
             trusting(&bundle).cluster().await.expect("a client with both CAs is unaffected");

@@ -32,7 +32,8 @@ async fn a_survivor_makes_a_new_cluster() {
     cluster.await_caught_up().await;
     let before = cluster.status().await;
     let survivor = (cluster.leader().await + 1) % 3;
-    let (other, last) = ((survivor + 1) % 3, (survivor + 2) % 3);
+    let other = (survivor + 1) % 3;
+    let last = (survivor + 2) % 3;
 
     assert_recover_fails(&cluster, survivor, &[], "is in use by another strongroom server").await;
     cluster.kill(survivor);

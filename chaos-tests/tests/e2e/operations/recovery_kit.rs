@@ -18,7 +18,8 @@ async fn a_recovery_kit_is_created_verified_and_removed() {
     })
     .await;
     let out = cluster.folder().join("kit");
-    let (out_dir, operator) = (text(&out), text(&cluster.operator_key));
+    let out_dir = text(&out);
+    let operator = text(&cluster.operator_key);
     let make = ["recovery-kit", "create", "--shares", "3", "--threshold", "2", "--out", &out_dir];
     let created = cluster.run_cli(&[&make[..], &["--operator-key", &operator]].concat()).await;
     assert!(created.status.success(), "{}", output_text(&created));

@@ -416,7 +416,8 @@ pub(crate) async fn old_tokens_keep_their_permissions(
     user: &str,
 ) {
     let root = TestCaller::root(cluster);
-    let (operator, user) = (root.with_token(operator), root.with_token(user));
+    let operator = root.with_token(operator);
+    let user = root.with_token(user);
     assert_eq!(root.call("GET /v1/cluster/settings").await.ok()["minting"], "open");
     let bindings = async |who: &TestCaller| {
         let caller: Caller =
@@ -454,7 +455,8 @@ async fn assert_kit_and_file_decrypt(cluster: &DevCluster) {
     let drill = ["recovery-kit", "drill", "--share", text(second), "--share", text(third)];
     succeeded(cluster.run_cli(&drill).await);
 
-    let (sealed, plain) = (cluster.data().join("beside/plan.sealed"), "beside/plan.txt");
+    let sealed = cluster.data().join("beside/plan.sealed");
+    let plain = "beside/plan.txt";
     if !sealed.exists() {
         return;
     }

@@ -33,15 +33,17 @@ struct KeyLoad {
 
 impl KeyLoad {
     fn start(client: &Client, prefix: &'static str, callers: u32, enough: usize) -> Self {
-        let (stop, created) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let created = Arc::new(AtomicUsize::new(0));
         let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
             // A client pinned to one node does not retry, and so sends no idempotency keys. This
             // avoids the server's limit of 10,000 idempotency keys per principal per day.
-            let (client, stop) =
-                (client.pinned(caller % client.addresses().len()), Arc::clone(&stop));
-            let (next_key, created) = (Arc::clone(&next_key), Arc::clone(&created));
+            let client = client.pinned(caller % client.addresses().len());
+            let stop = Arc::clone(&stop);
+            let next_key = Arc::clone(&next_key);
+            let created = Arc::clone(&created);
             running.spawn(async move {
                 let mut values = BTreeMap::new();
                 while !stop.load(Ordering::Relaxed) {
@@ -105,7 +107,8 @@ async fn a_restore_without_a_kit_onto_softhsm_fails_cleanly() {
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let key = CreateKey { name: "k".into(), ..CreateKey::default() };
     cluster.client().create_key(&key).await.expect("created");
-    let (identity, backup) = (cluster.folder().join("identity"), cluster.folder().join("backup"));
+    let identity = cluster.folder().join("identity");
+    let backup = cluster.folder().join("backup");
     let ok = async |arguments: &[&str]| succeeded(&cluster.run_cli(arguments).await);
     let recipient = ok(&["backup", "keygen", "--out", text(&identity)]).await;
     ok(&["backup", "--recipient", &recipient, "--out", text(&backup)]).await;
@@ -131,12 +134,15 @@ async fn a_restore_without_a_kit_onto_softhsm_fails_cleanly() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_is_lost_but_a_backup_and_the_kit() {
-    let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 200));
+    let keys = size("CHAOS_KEYS", 300);
+    let flips = size("CHAOS_FLIPS", 200);
     let scratch = tempfile::tempdir().expect("a folder");
     let scratch_path = |name: &str| scratch.path().join(name);
-    let (identity, backup) = (scratch_path("identity"), scratch_path("cluster.age"));
-    let (tombstones, operator, kit) =
-        (scratch_path("tombstones"), scratch_path("operator.pem"), scratch_path("kit"));
+    let identity = scratch_path("identity");
+    let backup = scratch_path("cluster.age");
+    let tombstones = scratch_path("tombstones");
+    let operator = scratch_path("operator.pem");
+    let kit = scratch_path("kit");
 
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client_with(Duration::from_secs(20));
@@ -192,7 +198,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     await_destroyed(&client, "key-3").await;
     ok(&["backup", "tombstones", "--operator-key", text(&operator), "--out", text(&tombstones)])
         .await;
-    let (old_token, old) = (cluster.token.clone(), cluster.status().await.cluster_id);
+    let old_token = cluster.token.clone();
+    let old = cluster.status().await.cluster_id;
     drop(cluster);
 
     let bytes = fs::read(&backup).expect("the backup");
@@ -326,7 +333,8 @@ fn undetected_flips(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
             .map(|_| {
                 scope.spawn(|| {
                     let identities = Identities::parse(&identities).expect("an identity");
-                    let (mut copy, mut passed) = (bytes.to_vec(), Vec::new());
+                    let mut copy = bytes.to_vec();
+                    let mut passed = Vec::new();
                     while let Some(at) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
                         copy[*at] ^= 1;
                         let decrypted = DecryptingReader::start(&identities, &copy[..]);
@@ -363,10 +371,13 @@ async fn await_destroyed(client: &Client, name: &str) {
 /// Returns how many of the ciphertexts decrypt to their original plaintext.
 async fn decrypt_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize {
     let all: Vec<_> = values.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
-    let (all, next) = (Arc::new(all), Arc::new(AtomicUsize::new(0)));
+    let all = Arc::new(all);
+    let next = Arc::new(AtomicUsize::new(0));
     let mut callers = JoinSet::new();
     for _ in 0..16 {
-        let (client, all, next) = (client.clone(), Arc::clone(&all), Arc::clone(&next));
+        let client = client.clone();
+        let all = Arc::clone(&all);
+        let next = Arc::clone(&next);
         callers.spawn(async move {
             let mut decrypted = 0;
             while let Some((name, value)) = all.get(next.fetch_add(1, Ordering::Relaxed)) {

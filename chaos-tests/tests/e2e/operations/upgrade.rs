@@ -210,8 +210,8 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     for leader in 0..cluster.nodes.len() {
         cluster.make_leader(leader).await;
         for node in 0..cluster.nodes.len() {
-            let (root, tenant) =
-                (TestCaller::root(cluster).at(node), format!("t{step}-{leader}-{node}"));
+            let root = TestCaller::root(cluster).at(node);
+            let tenant = format!("t{step}-{leader}-{node}");
             // Create a namespace. The helper also creates a key named `k` in it.
             root.namespace(&tenant).await;
             root.encrypt(&tenant, "k").await.ok();
@@ -318,13 +318,14 @@ enum LoadRequest {
 
 impl RetryingLoad {
     fn start(cluster: &DevCluster, load: &Load, clients: u32) -> Self {
-        let (stop, restarting) =
-            (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(usize::MAX)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let restarting = Arc::new(AtomicUsize::new(usize::MAX));
         let mut callers = JoinSet::new();
         for number in 0..clients {
             let caller = load.caller(cluster, number);
-            let (stop, restarting, nodes) =
-                (Arc::clone(&stop), Arc::clone(&restarting), cluster.nodes.len());
+            let stop = Arc::clone(&stop);
+            let restarting = Arc::clone(&restarting);
+            let nodes = cluster.nodes.len();
             callers.spawn(async move {
                 let mut client =
                     LoadClient { caller, restarting, nodes, report: LoadReport::default() };

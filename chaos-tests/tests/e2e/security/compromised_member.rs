@@ -140,13 +140,11 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
     cluster.kill(FAULTY);
     cluster.await_exit(FAULTY).await;
     faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("the node responds");
-    let (named, deadline) = (
-        format!(
-            "{} (id {}) reports that this node has lost",
-            cluster.nodes[FAULTY].name, faulty.id
-        ),
-        Instant::now() + WAIT_TIMEOUT,
+    let named = format!(
+        "{} (id {}) reports that this node has lost",
+        cluster.nodes[FAULTY].name, faulty.id
     );
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let status = output_text(&cluster.run_cli(&["status"]).await);
         if status.contains(&named) {

@@ -60,7 +60,9 @@ async fn check_erasure(hsm: Hsm) {
         assert!(find_keys(&cluster, other, &keys).is_empty(), "a follower has keys in its memory");
     }
 
-    let (disabled, version, destroyed) = (&created[0], &created[1], &created[2]);
+    let disabled = &created[0];
+    let version = &created[1];
+    let destroyed = &created[2];
     client.disable_key(&disabled.name).await.expect("disabled");
     client.disable_version(&version.name, 1).await.expect("disabled");
     let soon = ScheduleDestruction::default();
@@ -130,7 +132,8 @@ async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
     let created = [client.create_key(&create).await.expect("created")];
     let keys = [key_of(&extract_keys(&cluster, &created).await, "k")];
     let leader = cluster.leader().await;
-    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let serve_on = async |nodes| {
         client
             .update_settings_with(&SettingsPatch::default(), wire::MoreSettings::from(nodes))

@@ -37,8 +37,11 @@ async fn no_mutation_harms_a_node() {
         Some(Channel::Snapshot),
         Some(Channel::Raft),
     ] {
-        let (samples, mut random) = (samples(&cluster, &faulty, channel), Random::new(seed));
-        let (end, mut sent, mut accepted) = (Instant::now() + each, 0, 0);
+        let samples = samples(&cluster, &faulty, channel);
+        let mut random = Random::new(seed);
+        let end = Instant::now() + each;
+        let mut sent = 0;
+        let mut accepted = 0;
         while Instant::now() < end || sent < 100 {
             let bytes = mutated(&samples[sent % samples.len()], &mut random);
             let node = random.index(2);
@@ -74,11 +77,13 @@ async fn no_mutation_harms_a_node() {
 
 /// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
 fn samples(cluster: &DevCluster, faulty: &FaultyMember, channel: Option<Channel>) -> Vec<Vec<u8>> {
-    let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
+    let token = &cluster.token;
+    let at = Some((1_u64, 3_u64));
     // The sample `AppendEntries` messages name a leader other than their sender. If the sender
     // named itself, Raft would accept its corrupted entries, and a malicious leader is outside the
     // threat model.
-    let (own, leader) = ((1_u64, Some(faulty.id), false), (1_u64, Some(1_u64 << 40), true));
+    let own = (1_u64, Some(faulty.id), false);
+    let leader = (1_u64, Some(1_u64 << 40), true);
     match channel {
         None => [
             ("POST /v1/keys/a/encrypt", r#"{"batch":[{"plaintext":"aGk=","aad":""}]}"#),

@@ -231,7 +231,8 @@ fn unwrap_candidates(
             (3, 32)
         };
         for version in 1..=3 {
-            let (lineage, id) = (id(lineage), id(&key.id));
+            let lineage = id(lineage);
+            let id = id(&key.id);
             let location =
                 WrapContext { lineage, key: id, version, purpose: 1, algorithm, length, flags: 0 };
             for blob in &blobs {
@@ -241,7 +242,8 @@ fn unwrap_candidates(
                     continue;
                 };
                 let description = format!("{} version {version}", key.name);
-                let (aad, sealed) = (wrapped::aad(suite, kek, &location), sealed.to_bytes());
+                let aad = wrapped::aad(suite, kek, &location);
+                let sealed = sealed.to_bytes();
                 candidates.push(UnwrapCandidate { what: description, kek: kek.id, aad, sealed });
             }
         }
@@ -344,7 +346,8 @@ fn search(targets: &[SearchTarget], secrets: &[(String, Vec<u8>)]) -> Vec<String
     for (description, secret) in secrets {
         assert!(secret.len() >= 12, "{description} is too short to be looked for");
     }
-    let (scanner, mut matches) = (Scanner::new(secrets), Vec::new());
+    let scanner = Scanner::new(secrets);
+    let mut matches = Vec::new();
     for SearchTarget { description, bytes } in targets {
         matches.extend(scanner.find(bytes).map(|secret| format!("{secret} in {description}")));
     }

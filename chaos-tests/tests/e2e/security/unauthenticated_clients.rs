@@ -75,7 +75,8 @@ async fn accepted_sockets_leave_the_low_descriptors_free() {
     cluster.nodes[0].open_files = Some((100, 4096));
     cluster.terminate(0);
     cluster.restart(0).await;
-    let (node, mut open) = (&cluster.nodes[0], Vec::new());
+    let node = &cluster.nodes[0];
+    let mut open = Vec::new();
     for address in [&node.address, &node.peer_address, &node.admin_address].repeat(10) {
         open.push(TcpStream::connect(address).await.unwrap());
     }
@@ -133,7 +134,8 @@ async fn unauthenticated_streams_use_bounded_memory() {
         })
         .await;
         let leader = cluster.leader().await;
-        let (node, honest) = (&cluster.nodes[leader], cluster.direct(leader));
+        let node = &cluster.nodes[leader];
+        let honest = cluster.direct(leader);
         honest
             .create_key(&CreateKey { name: "treasure".into(), ..CreateKey::default() })
             .await
@@ -149,8 +151,8 @@ async fn unauthenticated_streams_use_bounded_memory() {
         cluster.direct(leader).health().await.expect("a probe without a credential is answered");
         cluster.direct(leader).key("treasure").await.expect("a new connection is served");
         flood.end();
-        let (grown, times) =
-            (peak_memory.saturating_sub(before) >> 10, loaded.div_duration_f64(quiet));
+        let grown = peak_memory.saturating_sub(before) >> 10;
+        let times = loaded.div_duration_f64(quiet);
         let label = format!("{connections} connections with 250 streams, {name}");
         figure(&format!("{label}: memory added"), format!("{grown} MiB"));
         figure(
@@ -169,7 +171,8 @@ async fn unauthenticated_streams_use_bounded_memory() {
 /// Encrypts in a loop until `end` completes. Returns the p99 latency and the server's peak resident
 /// memory in KiB.
 async fn measure(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
-    let (mut latencies, mut peak_memory) = (Vec::new(), 0);
+    let mut latencies = Vec::new();
+    let mut peak_memory = 0;
     let calling = async {
         loop {
             let started = Instant::now();

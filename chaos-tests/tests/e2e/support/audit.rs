@@ -122,6 +122,7 @@ pub(crate) async fn eventually_within(
 
 /// Waits until every running node has a complete copy of the audit log.
 pub(crate) async fn await_copies(cluster: &DevCluster) {
-    let (client, running) = (cluster.client(), cluster.alive().len() as u64);
+    let client = cluster.client();
+    let running = cluster.alive().len() as u64;
     eventually("all copies", async || client.audit().await.unwrap().copies == running).await;
 }

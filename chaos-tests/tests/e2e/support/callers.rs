@@ -108,7 +108,8 @@ impl TestCaller {
     /// Sends `call`, such as `GET /v1/keys`, with `body` unless it is `null`. Retries only if the
     /// request had no effect: after a 503, or if it was not sent.
     pub(crate) fn send(&self, call: &str, body: Value) -> BoxFuture<'static, TestResponse> {
-        let (client, call) = (self.client.clone(), call.to_owned());
+        let client = self.client.clone();
+        let call = call.to_owned();
         Box::pin(async move {
             let deadline = Instant::now() + REQUEST_TIMEOUT;
             loop {

@@ -52,8 +52,8 @@ impl FaultyMember {
         let slot =
             Slot::open(TokenConfig::Embedded { path, pin }, hsm::PoolOptions::default()).unwrap();
         let spki = slot.node_keys(&own.name).await.unwrap().identity_spki;
-        let (identity, roster) =
-            (CopiedIdentity { slot, spki: spki.clone() }, FixedRoster::default());
+        let identity = CopiedIdentity { slot, spki: spki.clone() };
+        let roster = FixedRoster::default();
         let peers =
             Peers::new(Arc::new(identity), Arc::new(roster.clone()), Options::default()).unwrap();
         let nodes: Vec<_> =

@@ -77,7 +77,8 @@ async fn flood() {
     for (count, address, mode) in clients {
         assert!(address.ip().is_loopback());
         for _ in 0..count {
-            let (tls, mut missing) = (tls.clone(), Some(Arc::clone(&missing)));
+            let tls = tls.clone();
+            let mut missing = Some(Arc::clone(&missing));
             tokio::spawn(async move {
                 loop {
                     let on_connect = || {
@@ -131,7 +132,8 @@ async fn run_connection(
     let window = frame(8, 0, 0, &(1_u32 << 30).to_be_bytes());
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     write.write_all(&[preface, frame(4, 0, 0, &[]), frame(4, 1, 0, &[]), window].concat()).await?;
-    let (head, flags) = (head(padding, body_never_comes), if body_never_comes { 4 } else { 5 });
+    let head = head(padding, body_never_comes);
+    let flags = if body_never_comes { 4 } else { 5 };
     for round in 0..u32::from(u16::MAX) {
         let send = async {
             let ids: Vec<_> =
@@ -144,7 +146,8 @@ async fn run_connection(
             write.flush().await
         };
         let receive = async {
-            let (mut responses, mut header) = (0, [0; 9]);
+            let mut responses = 0;
+            let mut header = [0; 9];
             while responses < STREAMS {
                 read.read_exact(&mut header).await?;
                 read.read_exact(&mut vec![0; u16::from_be_bytes([header[1], header[2]]).into()])

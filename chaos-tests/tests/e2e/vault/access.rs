@@ -74,10 +74,11 @@ async fn a_caller_without_permissions_learns_nothing_about_a_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_login_gives_a_session_with_the_roles_of_its_principal() {
     let cluster = one_node(Minting::Open).await;
-    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let root = TestCaller::root(&cluster);
+    let vault = VaultCaller::root(&cluster, 0);
     vault.ok("PUT transit/keys/k", json!({})).await;
-    let (corp, pods) =
-        (Signer::es256("https://corp.example"), Signer::es256("https://pods.example"));
+    let corp = Signer::es256("https://corp.example");
+    let pods = Signer::es256("https://pods.example");
     let kubernetes =
         PutIssuer { kind: IssuerKind::Kubernetes, groups: None, mfa: None, ..pods.issuer() };
     for (name, issuer) in [("corp", corp.issuer()), ("pods", kubernetes)] {
@@ -144,7 +145,8 @@ async fn a_configured_mount_serves_logins_and_selects_its_issuer() {
     let mut cluster = one_node(Minting::Open).await;
     let mounts = "[vault]\napprole_mounts = [\"prod/approle\"]\njwt_mounts = [\"gitlab\"]";
     cluster.reconfigure(0, |config| config.replace("[vault]", mounts)).await;
-    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let root = TestCaller::root(&cluster);
+    let vault = VaultCaller::root(&cluster, 0);
     let gitlab = Signer::es256("https://gitlab.example");
     let corp = Signer::es256("https://corp.example");
     for (name, signer) in [("gitlab", &gitlab), ("corp", &corp)] {
@@ -166,7 +168,8 @@ async fn a_configured_mount_serves_logins_and_selects_its_issuer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewing_a_session_does_not_outlast_its_secret() {
     let cluster = one_node(Minting::Open).await;
-    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let root = TestCaller::root(&cluster);
+    let vault = VaultCaller::root(&cluster, 0);
     root.machine("default", "job").await;
     for (ttl, is_extended) in [("1d", true), ("10m", false)] {
         let secret = root.send("POST /v1/machines/job/secrets", json!({"ttl": ttl})).await.ok();

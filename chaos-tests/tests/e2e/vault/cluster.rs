@@ -11,8 +11,9 @@ async fn one_key_works_in_both_apis_and_is_revoked_in_both_at_once() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let root = TestCaller::root(&cluster);
     for node in 0..3 {
-        let (vault, native, name) =
-            (VaultCaller::root(&cluster, node), root.at((node + 1) % 3), format!("k{node}"));
+        let vault = VaultCaller::root(&cluster, node);
+        let native = root.at((node + 1) % 3);
+        let name = format!("k{node}");
         let [encrypt, decrypt] =
             ["encrypt", "decrypt"].map(|it| format!("PUT transit/{it}/{name}"));
         let on_key = |operation: &str| format!("POST /v1/keys/{name}/{operation}");
@@ -63,7 +64,8 @@ async fn one_key_works_in_both_apis_and_is_revoked_in_both_at_once() {
 async fn requests_wait_for_an_election_and_kv_reads_never_get_a_server_error() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    let (follower, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     let vault = VaultCaller::root(&cluster, follower);
     vault.ok("PUT transit/keys/1", json!({"exportable": true})).await;
     cluster.permit_export(&cluster.token).await;

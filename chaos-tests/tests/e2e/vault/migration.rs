@@ -35,7 +35,8 @@ fn migrate(cluster: &DevCluster, content: impl AsRef<[u8]>, options: &str, code:
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repeat_adds_missing_versions_and_rejects_other_material() {
     let cluster = one_node(Minting::Open).await;
-    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let root = TestCaller::root(&cluster);
+    let vault = VaultCaller::root(&cluster, 0);
     migrate(&cluster, backup(2, 3, 0), " --dry-run", 0);
     root.call("GET /v1/keys/k").await.assert_code("not_found");
     let field = backup(2, 3, 0);
@@ -99,7 +100,8 @@ async fn a_file_may_have_several_backups() {
         let json = String::from_utf8(Bytes64::parse(&backup(1, 1, 0)).unwrap().0).unwrap();
         let mut backup: Value = serde_json::from_str(&json).unwrap();
         backup["policy"]["name"] = name.into();
-        let (policy, archive) = (&backup["policy"], &backup["archived_keys"]);
+        let policy = &backup["policy"];
+        let archive = &backup["archived_keys"];
         Bytes64(format!(r#"{{"policy":{policy},"archived_keys":{archive}}}"#).into()).to_string()
     };
     let forms: [fn(String) -> String; 3] = [
@@ -118,7 +120,8 @@ async fn a_file_may_have_several_backups() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn migrated_versions_keep_their_format_through_rewrapping_and_backups() {
     let (cluster, other) = tokio::join!(one_node(Minting::Open), one_node(Minting::Open));
-    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let root = TestCaller::root(&cluster);
+    let vault = VaultCaller::root(&cluster, 0);
     migrate(&cluster, backup(1, 2, 0), " --export sealed --finish", 0);
     let input = json!({"plaintext": DATA, "input": DATA, "context": DATA, "key_version": 2});
     let outputs = async |vault: &VaultCaller| {

@@ -34,7 +34,8 @@ impl TileReader for Folder {
 fn main() {
     let read = |name| fs::read_to_string(name).unwrap();
     let lines = |name| read(name).lines().map(|line| line.parse().unwrap()).collect::<Vec<Value>>();
-    let (log, part) = (lines("log"), lines("part").remove(0));
+    let log = lines("log");
+    let part = lines("part").remove(0);
     let keys =
         VerifierList::new(vec![Box::new(StandardVerifier::new(text(&log[0]["log_key"])).unwrap())]);
     let verified = |note: &str| {

@@ -103,7 +103,8 @@ fn print_warnings(issuer: &Issuer) {
 fn fetch_error(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
     let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
-    let (name, reason) = (&issuer.name, state.error.as_ref()?);
+    let name = &issuer.name;
+    let reason = state.error.as_ref()?;
     Some(format!("the keys of the issuer {name} cannot be fetched{since}: {reason}"))
 }
 
@@ -115,8 +116,8 @@ fn page(issuer: &Issuer) -> Page {
         let mut items = items.into_iter().peekable();
         items.peek().is_some().then(|| list(items))
     }
-    let (groups, mfa) =
-        (issuer.groups.clone().unwrap_or_default(), issuer.mfa.clone().unwrap_or_default());
+    let groups = issuer.groups.clone().unwrap_or_default();
+    let mfa = issuer.mfa.clone().unwrap_or_default();
     let state = issuer.keys_state.clone().unwrap_or_default();
     let certificates =
         |pem: &Option<String>| text(pem.as_ref().map(|it| it.matches("-----BEGIN").count()));

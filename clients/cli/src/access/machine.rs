@@ -142,7 +142,8 @@ impl Secret {
 
 fn page(machine: &Machine) -> Page {
     let row = |it: &MachineSecret| {
-        let (created, expires) = (it.created_at.to_string(), it.expires_at.to_string());
+        let created = it.created_at.to_string();
+        let expires = it.expires_at.to_string();
         [it.id.clone(), created, expires, or_dash(it.uses_left), list(&it.source)]
     };
     let header = ["SECRET", "CREATED", "EXPIRES", "USES", "SOURCE"];
@@ -162,7 +163,8 @@ fn page(machine: &Machine) -> Page {
 
 fn table(machines: &[Machine]) -> Page {
     let row = |it: &Machine| {
-        let (ttl, created) = (it.session_ttl.to_string(), it.created_at.to_string());
+        let ttl = it.session_ttl.to_string();
+        let created = it.created_at.to_string();
         [it.name.clone(), it.principal.clone(), ttl, created, list(&it.source)]
     };
     let header = ["NAME", "PRINCIPAL", "SESSION", "CREATED", "SOURCE"];

@@ -82,7 +82,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     let client = global.client()?;
     let namespace = match command {
         Command::Create(NamespaceOptions { name, labels, quotas }) => {
-            let (labels, quotas) = (labels.into_iter().collect(), quotas_from_args(quotas)?);
+            let labels = labels.into_iter().collect();
+            let quotas = quotas_from_args(quotas)?;
             let body = CreateNamespace { name, labels, quotas };
             match client.create_namespace(&body).await {
                 Err(error) if error.code() == Some(Code::AlreadyExists) => {
@@ -169,7 +170,8 @@ fn labels(namespace: &Namespace) -> String {
 }
 
 fn page(namespace: &Namespace) -> Page {
-    let (quotas, counts) = (json!(namespace.quotas), json!(namespace.counts));
+    let quotas = json!(namespace.quotas);
+    let counts = json!(namespace.counts);
     let row = |name: &str| [name.to_owned(), or_dash(counts.get(name)), or_dash(quotas.get(name))];
     facts([
         ("name", namespace.name.clone()),

@@ -149,7 +149,8 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), CliError> {
 /// enough: they also occur when a CA's new key is signed by its old key. The subject and authority
 /// key ids are therefore compared too.
 fn is_root(certificate: &X509Certificate<'_>) -> bool {
-    let (mut own, mut signer) = (None, None);
+    let mut own = None;
+    let mut signer = None;
     for extension in certificate.extensions() {
         if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
             own = Some(id);
@@ -187,7 +188,8 @@ mod tests {
         assert_eq!(result, (sha256(token.as_bytes()), Some(Time(7000)), false));
 
         let generate = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
-        let (leaf, ca) = (generate("leaf"), generate("ca"));
+        let leaf = generate("leaf");
+        let ca = generate("ca");
         let bundle = leaf.signing_key.serialize_pem() + &leaf.cert.pem() + &ca.cert.pem();
         assert_eq!(read_from_text(&bundle).unwrap().0, sha256(leaf.cert.der()));
 

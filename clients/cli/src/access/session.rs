@@ -167,7 +167,8 @@ mod tests {
     }
 
     fn saved_session(names: &str, token: &str) -> SavedSession {
-        let (addresses, token) = (addresses(names), token.to_owned());
+        let addresses = addresses(names);
+        let token = token.to_owned();
         SavedSession {
             addresses,
             token,

@@ -171,7 +171,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::RotateKek { wait: false, .. } => {
             let created = client()?.rotate_kek().await?;
             global.show(&created, |kek| {
-                let (epoch, state) = (kek.epoch, kek.state);
+                let epoch = kek.epoch;
+                let state = kek.state;
                 format!("epoch {epoch} of the KEK is {state}; `cluster status` shows the progress")
             })
         }

@@ -246,7 +246,8 @@ impl Approve {
             notice(format!("signed for {}, which is not approved yet", join.name));
             return Ok(());
         }
-        let (statement, signature) = (join.statement.clone(), Bytes64(signatures));
+        let statement = join.statement.clone();
+        let signature = Bytes64(signatures);
         self.reason.add_to(client).approve(&join.id, &ApproveBody { statement, signature }).await?;
         notice(format!("approved {}", join.name));
         Ok(())

@@ -134,7 +134,8 @@ impl Grant {
         for name in &grant.names {
             notice(format!("certificates of the nodes may name {name}"));
         }
-        let (signed, needed) = (grant.signatures.len(), usize::from(operators.threshold));
+        let signed = grant.signatures.len();
+        let needed = usize::from(operators.threshold);
         if signed < needed {
             notice(format!(
                 "{signed} of {needed} operators have signed: the others must run this command \

@@ -83,7 +83,8 @@ fn rotation_outcome(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String
     let is_reachable = |node: &NodeId| {
         cluster.nodes.iter().any(|known| known.id == *node && known.phase.is_some())
     };
-    let (mut damaged, mut pending_nodes) = (0, Vec::new());
+    let mut damaged = 0;
+    let mut pending_nodes = Vec::new();
     for entry in epochs_before(cluster, epoch) {
         let is_rewrapping = entry.versions > entry.damaged;
         let awaits_destruction = entry.versions == 0 && entry.held_by.iter().any(is_reachable);

@@ -155,8 +155,8 @@ impl NameOperators {
             .iter()
             .map(|it| parse_name(it, &operators).map_err(CliError::local))
             .collect::<Result<_, _>>()?;
-        let (allows, keys) =
-            (vec![SafeguardOverride::OperatorNames(names)], operator_keys(&signers.operator_keys)?);
+        let allows = vec![SafeguardOverride::OperatorNames(names)];
+        let keys = operator_keys(&signers.operator_keys)?;
         let (statement, signatures) =
             sign_overrides(client, allows, &keys, signers.change.as_deref()).await?;
         let body = wire::NameOperators { statement, signatures };
@@ -327,7 +327,8 @@ mod tests {
         };
         let text = operators_page(&all).to_string();
         let column = |key: &str| text.lines().find_map(|line| line.find(key));
-        let (first, second) = (column(&"01".repeat(32)), column(&"02".repeat(32)));
+        let first = column(&"01".repeat(32));
+        let second = column(&"02".repeat(32));
         assert!(first.is_some(), "{text}");
         assert_eq!(first, second, "{text}");
     }

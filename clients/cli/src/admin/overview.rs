@@ -198,7 +198,8 @@ fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
         [] => String::new(),
         absent => format!(", not yet in the HSM slots of {}", node::list(absent, cluster)),
     };
-    let (made_at, wraps) = (or_dash(kek.made_at), count(kek.wraps.unwrap_or(0), "wrap"));
+    let made_at = or_dash(kek.made_at);
+    let wraps = count(kek.wraps.unwrap_or(0), "wrap");
     format!("made at {made_at}, {rotates}, {wraps}{absent}")
 }
 

@@ -74,7 +74,8 @@ fn page(activity: &Activity) -> Page {
     let row = |it: &ActionCount| {
         let [succeeded, items, failed] =
             [it.succeeded, it.items, it.failed].map(|it| it.to_string());
-        let (key, last) = (or_dash(it.key.as_ref()), it.last_at.to_string());
+        let key = or_dash(it.key.as_ref());
+        let last = it.last_at.to_string();
         [
             key,
             it.namespace.clone(),

@@ -14,8 +14,8 @@ pub(super) fn row(it: &AuditEntry) -> String {
     let keys: Vec<_> = it.keys.iter().map(named).collect();
     let details = it.details.iter().map(|(name, value)| format!("{name}={value}"));
     let details: Vec<_> = details.chain(batch_counts(&it.keys)).collect();
-    let (reason, aad) =
-        (it.reason.as_deref().unwrap_or_default(), it.aad.as_deref().unwrap_or_default());
+    let reason = it.reason.as_deref().unwrap_or_default();
+    let aad = it.aad.as_deref().unwrap_or_default();
     let texts = [
         &*it.action,
         &it.outcome,

@@ -74,10 +74,8 @@ impl Export {
         let malformed = || CliError::local("the cluster's checkpoint or proof does not parse");
         let (checkpoint, log) = signed_log(client).await?;
         let size = Checkpoint::parse(&checkpoint).ok_or_else(malformed)?.size;
-        let (from, end) = (
-            self.from.unwrap_or(log.minimum),
-            self.to.map_or(size, |to| to.saturating_add(1).min(size)),
-        );
+        let from = self.from.unwrap_or(log.minimum);
+        let end = self.to.map_or(size, |to| to.saturating_add(1).min(size));
         if !(log.minimum..end).contains(&from) {
             return Err(CliError::local(format_args!(
                 "there is no such range: the log has {size} leaves, kept from {}",
@@ -118,7 +116,8 @@ impl Export {
         file: &Path,
         progress: &ProgressBar,
     ) -> Result<(), CliError> {
-        let (mut target, mut next) = (OutputTarget::open(file, 0o600, self.force)?, header.from);
+        let mut target = OutputTarget::open(file, 0o600, self.force)?;
+        let mut next = header.from;
         let mut text = if self.csv.is_some() { csv::HEADER.to_owned() } else { json(header)? };
         if self.bom {
             text.insert(0, '\u{feff}');
@@ -153,7 +152,8 @@ impl Export {
 async fn signed_log(client: &Client) -> Result<(String, AuditStatus), CliError> {
     let mut minimum = client.audit().await?.minimum;
     for _ in 0..MAX_ATTEMPTS {
-        let (checkpoint, log) = (client.cosigned_checkpoint().await?, client.audit().await?);
+        let checkpoint = client.cosigned_checkpoint().await?;
+        let log = client.audit().await?;
         if std::mem::replace(&mut minimum, log.minimum) == log.minimum {
             return Ok((checkpoint, log));
         }

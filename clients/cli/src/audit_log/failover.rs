@@ -13,7 +13,8 @@ pub(crate) async fn read_from_any_node<T>(
     client: &Client,
     read: impl AsyncFn(&Client) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (mut response, mut nodes) = (read(client).await, 0..client.addresses().len());
+    let mut response = read(client).await;
+    let mut nodes = 0..client.addresses().len();
     while let Err(Error::Problem(problem)) = &mut response
         && problem.code == Code::Internal
     {

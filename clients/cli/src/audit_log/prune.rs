@@ -43,10 +43,8 @@ impl Prune {
         let client = &signers.reason.add_to(client);
         let pruned = match client.prune_audit(&prune).await {
             Err(error) if signers.can_retry_signed(&error) => {
-                let (allows, keys) = (
-                    vec![SafeguardOverride::Prune { before, archived }],
-                    operator_keys(&signers.operator_keys)?,
-                );
+                let allows = vec![SafeguardOverride::Prune { before, archived }];
+                let keys = operator_keys(&signers.operator_keys)?;
                 let signed =
                     consent::sign_overrides(client, allows, &keys, signers.change.as_deref())
                         .await?;

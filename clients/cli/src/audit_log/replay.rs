@@ -56,7 +56,8 @@ impl TreeReplay {
         let tree = tree
             .filter(|_| header.from < header.end)
             .ok_or_else(|| CliError::local("the range in the header is malformed"))?;
-        let (from, end) = (header.from, header.end);
+        let from = header.from;
+        let end = header.end;
         match earlier.as_ref().map(|it| it.checkpoint.size) {
             Some(size) if size < from => {
                 return Err(CliError::local(format_args!(
@@ -150,7 +151,8 @@ impl TreeReplay {
         header: &ExportHeader,
         checkpoint: &Checkpoint,
     ) -> Result<(), CliError> {
-        let (from, end) = (header.from, header.end);
+        let from = header.from;
+        let end = header.end;
         if self.tree.size() < end {
             return Err(self.leaf_error(format_args!(
                 "is missing: the export is truncated, and should end with leaf {}",

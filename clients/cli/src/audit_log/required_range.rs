@@ -35,8 +35,8 @@ impl RequiredRange {
             )));
         }
         let Range { start, end } = exported;
-        let (first, last) =
-            (self.from.unwrap_or(retained.start), self.to.unwrap_or(retained.end - 1));
+        let first = self.from.unwrap_or(retained.start);
+        let last = self.to.unwrap_or(retained.end - 1);
         let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
         else {
             return Ok(());

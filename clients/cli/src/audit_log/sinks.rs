@@ -223,7 +223,8 @@ fn destination(Sink { options, .. }: &Sink) -> String {
 }
 
 fn page(sink: &Sink) -> Page {
-    let (options, filter) = (&sink.options, sink.filter.clone().unwrap_or_default());
+    let options = &sink.options;
+    let filter = sink.filter.clone().unwrap_or_default();
     let all = [
         ("id", Some(sink.id.clone())),
         ("kind", Some(sink.kind.to_string())),

@@ -28,8 +28,10 @@ pub(super) fn check(
             })
         };
         let hash_tile = Tile { level: Some(0), ..tile };
-        let (entries, hashes) = (read(tile)?, read(hash_tile)?);
-        let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
+        let entries = read(tile)?;
+        let hashes = read(hash_tile)?;
+        let mut leaves = bundle::leaves(&entries);
+        let mut hashes = hashes.chunks(32);
         for _ in 0..tile.width {
             let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
             replay.push(leaf.ok_or_else(|| {

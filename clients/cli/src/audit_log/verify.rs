@@ -256,7 +256,8 @@ pub(crate) fn cosigners(
         }
     }
     if signed.len() <= members.len() / 2 {
-        let (signed, all) = (signed.len(), members.len());
+        let signed = signed.len();
+        let all = members.len();
         return Err(CliError::local(format_args!(
             "{signed} of {all} members signed the checkpoint and are admitted by these operators: a majority is required"
         )));

@@ -89,7 +89,8 @@ impl Revoke {
 impl Expiring {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let key = client.certificate_authority(&self.ca).await?.key;
-        let (mut current, mut page_token) = (CurrentCertificates::default(), None);
+        let mut current = CurrentCertificates::default();
+        let mut page_token = None;
         let progress = indicatif::ProgressBar::new_spinner();
         progress.set_message("reading the audit log");
         loop {

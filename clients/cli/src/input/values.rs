@@ -98,8 +98,10 @@ mod tests {
 
     #[test]
     fn a_duration_counts_from_now() {
-        let (day, before) = (Span::from_days(1).0, Time::now().0);
-        let (later, earlier) = (ahead("1d").unwrap().0, ago("1d").unwrap().0);
+        let day = Span::from_days(1).0;
+        let before = Time::now().0;
+        let later = ahead("1d").unwrap().0;
+        let earlier = ago("1d").unwrap().0;
         let meanwhile = before..=Time::now().0;
         assert!(meanwhile.contains(&(later - day)) && meanwhile.contains(&(earlier + day)));
         assert!(ahead("9000000d").unwrap_err().contains("9999"));

@@ -84,7 +84,8 @@ impl Update {
             Some(etag) => client.with_header("If-Match", etag)?,
             None => client.clone(),
         };
-        let (name, is_policy_only) = (self.name.clone(), self.policy_only == Some(true));
+        let name = self.name.clone();
+        let is_policy_only = self.policy_only == Some(true);
         show::key(global, &conditional_client.update_key(&name, &self.patch()).await?)?;
         if is_policy_only {
             warn_if_unusable(client, &name).await;

@@ -84,7 +84,8 @@ pub struct DataKeyPair {
 pub(crate) async fn agree(agree: Agree, global: &GlobalOptions) -> Result<(), CliError> {
     let Agree { maker: SecretOptions { key, version, out }, public_key } = agree;
     let public_key = user_file::public_key(&public_key)?.to_string();
-    let (client, output) = (global.client()?, out.open_private()?);
+    let client = global.client()?;
+    let output = out.open_private()?;
     let response =
         client.agree(&key, &wire::Agree { public_key, version, recipient: None }).await?;
     deliver(output, global, &response.value)
@@ -115,14 +116,16 @@ pub(crate) async fn decapsulate(
     let Decapsulate { maker: SecretOptions { key, version, out }, ciphertext, accept_compromised } =
         options;
     let ciphertext = user_file::bytes(&ciphertext, "ciphertext")?;
-    let (client, output) = (global.client()?, out.open_private()?);
+    let client = global.client()?;
+    let output = out.open_private()?;
     let body = wire::Decapsulate { ciphertext, version, recipient: None, accept_compromised };
     deliver(output, global, &client.decapsulate(&key, &body).await?.value)
 }
 
 pub(crate) async fn derive(derive: Derive, global: &GlobalOptions) -> Result<(), CliError> {
     let Derive { maker: SecretOptions { key, version, out }, context, bits } = derive;
-    let (client, output) = (global.client()?, out.open_private()?);
+    let client = global.client()?;
+    let output = out.open_private()?;
     let body =
         wire::Derive { context: context.into_bytes().into(), bits, version, recipient: None };
     let response = client.derive(&key, &body).await?.value;

@@ -6,7 +6,8 @@ use wire::{BATCH_MAX, BODY_MAX};
 /// base64 length of an item's values.
 pub(crate) fn batches<T>(items: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let mut batches = Vec::new();
-    let (mut begin, mut bytes) = (0, 0);
+    let mut begin = 0;
+    let mut bytes = 0;
     for (at, item) in items.iter().enumerate() {
         // Add 256 bytes per item for the JSON field names and a key name.
         let size = size(item) + 256;

@@ -56,9 +56,10 @@ pub struct Decrypt {
 impl Encrypt {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let CipherOptions { key, mode, padding, iv, aad, input, out } = self.cipher;
-        let (client, output) = (global.client()?, out.open_public()?);
-        let (plaintext, aad) =
-            (user_file::read(&input)?.to_vec().into(), aad.map(|it| it.into_bytes().into()));
+        let client = global.client()?;
+        let output = out.open_public()?;
+        let plaintext = user_file::read(&input)?.to_vec().into();
+        let aad = aad.map(|it| it.into_bytes().into());
         let is_iv_new = iv.is_none();
         let sealed = client
             .raw_encrypt(&key, &RawEncrypt { plaintext, mode, padding, iv, aad })
@@ -84,9 +85,10 @@ impl Decrypt {
             version,
             accept_compromised,
         } = self;
-        let (client, output) = (global.client()?, out.open_private()?);
-        let (ciphertext, aad) =
-            (user_file::read(&input)?.to_vec().into(), aad.map(|it| it.into_bytes().into()));
+        let client = global.client()?;
+        let output = out.open_private()?;
+        let ciphertext = user_file::read(&input)?.to_vec().into();
+        let aad = aad.map(|it| it.into_bytes().into());
         let body = RawDecrypt { ciphertext, mode, padding, iv, aad, version, accept_compromised };
         let opened = client.raw_decrypt(&key, &body).await?.value;
         warn_if_compromised(opened.compromised, &opened.key);

@@ -141,7 +141,8 @@ struct WithMacInput<'a, T> {
 
 pub(crate) async fn sign(sign: Sign, global: &GlobalOptions) -> Result<(), CliError> {
     let Sign { signed: options, version, out } = sign;
-    let (client, output) = (global.client()?, out.open_public()?);
+    let client = global.client()?;
+    let output = out.open_public()?;
     let item = options.item(&client).await?.with_version(version);
     let response = client.sign_with_salt(&options.key, &item, options.salt_length).await?;
     let bytes = if options.encoding == Some(Encoding::Jws) {
@@ -202,7 +203,8 @@ pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(),
 
 pub(crate) async fn mac(mac: Mac, global: &GlobalOptions) -> Result<(), CliError> {
     let Mac { key, version, input, out } = mac;
-    let (client, output) = (global.client()?, out.open_public()?);
+    let client = global.client()?;
+    let output = out.open_public()?;
     let (message, input_kind) = mac_input(&input)?;
     let response = client.mac(&key, &MakeMac { message, version }).await?;
     let fields = with_key_version(

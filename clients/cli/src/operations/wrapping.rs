@@ -64,7 +64,8 @@ pub(crate) async fn wrap(wrap: Wrap, global: &GlobalOptions) -> Result<(), CliEr
         let InputMaterial { bytes, format } = written.read(&input)?;
         (body.key_material, body.format) = (Some(bytes), form.or(format));
     }
-    let (client, output) = (global.client()?, out.open_public()?);
+    let client = global.client()?;
+    let output = out.open_public()?;
     let created = client.wrap_key(&key, &body).await?;
     let fields =
         with_key_version([("wrapped", created.wrapped.to_string())], &created.key, created.version);
@@ -76,7 +77,8 @@ pub(crate) async fn unwrap(unwrap: Unwrap, global: &GlobalOptions) -> Result<(),
     let wrapped = user_file::bytes(&input, "wrapped")?;
     let body =
         wire::Unwrap { wrapped, scheme, version, accept_compromised, ..wire::Unwrap::default() };
-    let (client, output) = (global.client()?, out.open_private()?);
+    let client = global.client()?;
+    let output = out.open_private()?;
     let opened = client.unwrap_key(&key, &body).await?.value;
     warn_if_compromised(opened.compromised, &opened.key);
     let rest = with_key_version([], &opened.key, opened.version);

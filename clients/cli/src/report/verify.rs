@@ -206,7 +206,8 @@ fn decode(entry: &AuditEntry) -> Result<Leaf, CliError> {
 
 /// Removes the white space outside strings from valid JSON, so that indenting a report does not change its hash.
 fn minify(json: &str) -> Vec<u8> {
-    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     let keep = |byte: &u8| {
         is_in_string ^= *byte == b'"' && !is_escaped;
         is_escaped = *byte == b'\\' && !is_escaped;

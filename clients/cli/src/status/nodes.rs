@@ -160,7 +160,8 @@ mod tests {
 
     #[test]
     fn best_node_prefers_the_leader() {
-        let (silent, lost) = (|| node(None), || node(Some((Role::Follower, None))));
+        let silent = || node(None);
+        let lost = || node(Some((Role::Follower, None)));
         let follower = || node(Some((Role::Follower, Some(3))));
         let leader = || node(Some((Role::Leader, Some(3))));
         assert_eq!(best_node(&[silent(), silent()]), None);

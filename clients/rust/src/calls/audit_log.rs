@@ -85,7 +85,8 @@ impl Client {
     }
 
     async fn bytes(&self, request: Request) -> Result<Vec<u8>, Error> {
-        let (mut download, mut bytes) = (self.download(request).await?, Vec::new());
+        let mut download = self.download(request).await?;
+        let mut bytes = Vec::new();
         while let Some(chunk) = download.next().await? {
             bytes.extend_from_slice(&chunk);
         }

@@ -68,7 +68,9 @@ impl Client {
 
     /// Returns the first `limit` matching keys, and the page token for the rest.
     pub async fn first_keys(&self, list: &ListKeys, limit: u32) -> Result<Keys, Error> {
-        let (mut list, mut left, mut keys) = (list.clone(), limit, Vec::new());
+        let mut list = list.clone();
+        let mut left = limit;
+        let mut keys = Vec::new();
         loop {
             list.page_size = Some(left.min(wire::PAGE_SIZE_MAX));
             let page = self.keys(&list).await?;

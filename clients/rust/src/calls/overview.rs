@@ -83,7 +83,8 @@ impl Client {
         mut on_progress: impl FnMut(ReportProgress),
     ) -> Result<ReportFiles, Error> {
         let mut download = self.download(request).await?;
-        let (mut files, mut line) = (ReportFiles::default(), Vec::new());
+        let mut files = ReportFiles::default();
+        let mut line = Vec::new();
         while let Some(chunk) = download.next().await? {
             for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
                 line.extend_from_slice(piece);

@@ -10,7 +10,8 @@ const GOAWAY: u8 = 7;
 
 /// Waits for the first request, then sends GOAWAY and closes the connection without a response.
 pub(super) async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, last_stream: u8) {
-    let (mut preface, mut header) = ([0; 24], [0; 9]);
+    let mut preface = [0; 24];
+    let mut header = [0; 9];
     stream.read_exact(&mut preface).await.unwrap();
     stream.write_all(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]).await.unwrap();
     while header[3] != HEADERS {

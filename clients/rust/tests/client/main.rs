@@ -85,11 +85,14 @@ impl MockNode {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let recorded = Arc::new(Mutex::new(Vec::new()));
-        let (script, record) = (script.to_vec(), recorded.clone());
+        let script = script.to_vec();
+        let record = recorded.clone();
         let task = tokio::spawn(async move {
             for connection in 0.. {
                 let (tcp, _) = listener.accept().await.unwrap();
-                let (acceptor, script, record) = (acceptor.clone(), script.clone(), record.clone());
+                let acceptor = acceptor.clone();
+                let script = script.clone();
+                let record = record.clone();
                 tokio::spawn(async move {
                     let Ok(tls) = acceptor.accept(tcp).await else { return };
                     if let MockReply::GoAway(last_stream) = script[0] {
@@ -197,10 +200,8 @@ fn client(nodes: &[&MockNode], before: &[String]) -> Client {
 
 #[tokio::test]
 async fn it_finds_the_live_node_and_stays_with_it() {
-    let (leaderless, healthy) = (
-        MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
-        MockNode::start(&[MockReply::Keys]).await,
-    );
+    let leaderless = MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await;
+    let healthy = MockNode::start(&[MockReply::Keys]).await;
     let client = client(&[&leaderless, &healthy], &[unused_address().await]);
     let started = Instant::now();
     for _ in 0..3 {
@@ -341,10 +342,8 @@ async fn non_retryable_request_is_sent_once() {
 
 #[tokio::test]
 async fn pinned_client_makes_one_attempt_on_one_node() {
-    let (leaderless, healthy) = (
-        MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
-        MockNode::start(&[MockReply::Health]).await,
-    );
+    let leaderless = MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await;
+    let healthy = MockNode::start(&[MockReply::Health]).await;
     let client = client(&[&leaderless, &healthy], &[]);
     let response = client.pinned(0).send(Request::get("/v1/keys")).await.unwrap();
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -394,10 +393,8 @@ async fn trust_connection_and_protocol_errors_are_distinct() {
 
 #[tokio::test]
 async fn rate_limit_is_retried_but_auth_throttling_is_not() {
-    let (one, two) = (
-        MockNode::start(&[MockReply::AuthThrottled]).await,
-        MockNode::start(&[MockReply::AuthThrottled]).await,
-    );
+    let one = MockNode::start(&[MockReply::AuthThrottled]).await;
+    let two = MockNode::start(&[MockReply::AuthThrottled]).await;
     let error = client(&[&one, &two], &[]).key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::RateLimited));
     assert_eq!((one.requests().len(), two.requests().len()), (1, 1));

@@ -64,7 +64,8 @@ async fn a_renewed_certificate_is_used_once_its_key_is_there() {
 
 #[tokio::test]
 async fn the_ca_and_token_files_are_read_again() {
-    let (node, other) = (MockNode::start(&[MockReply::Keys]).await, MockNode::start(&[]).await);
+    let node = MockNode::start(&[MockReply::Keys]).await;
+    let other = MockNode::start(&[]).await;
     let folder = tempfile::tempdir().unwrap();
     let [ca, token] = ["ca", "token"].map(|name| folder.path().join(name));
     fs::write(&ca, &other.ca).unwrap();

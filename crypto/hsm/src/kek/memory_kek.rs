@@ -53,7 +53,8 @@ impl MemoryKek {
         let tag: &[u8; TAG_LEN] = tag.try_into().expect("the slice has the length of a tag");
         SecretBytes::fill(length, |plaintext| {
             plaintext.copy_from_slice(ciphertext);
-            let (buffer, tag) = (plaintext.into(), tag.into());
+            let buffer = plaintext.into();
+            let tag = tag.into();
             let decrypted = if let Ok(iv) = <&[u8; IV_LEN]>::try_from(&sealed.iv[..]) {
                 self.cipher.decrypt_inout_detached(iv.into(), aad, buffer, tag)
             } else if let Ok(iv) = <&[u8; 16]>::try_from(&sealed.iv[..]) {

@@ -85,7 +85,8 @@ fn name(label: &str, serial: &str) -> String {
 /// use it.
 fn chown_to_directory_owner(directory: Option<&Path>, created: &File) -> io::Result<()> {
     let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) else { return Ok(()) };
-    let (owner, current) = (directory.metadata()?, created.metadata()?);
+    let owner = directory.metadata()?;
+    let current = created.metadata()?;
     if current.uid() == 0 && owner.uid() != 0 {
         fchown(created, Some(owner.uid()), Some(owner.gid()))?;
     }

@@ -167,7 +167,8 @@ impl DeviceKeks {
 /// Tests whether two key objects are equal by encrypting with one and decrypting with the other.
 fn are_equal(objects: &TokenObjects, one: ObjectHandle, other: ObjectHandle) -> bool {
     let KekLocation::Device(iv_source) = objects.shared().kek_location() else { return false };
-    let (raw, aad) = (objects.raw(), b"equal");
+    let raw = objects.raw();
+    let aad = b"equal";
     // Encryption is disabled on an HSM that repeats IVs, so the two keys cannot be compared there.
     // Treat them as equal: such an HSM only decrypts, so nothing can get encrypted under the wrong
     // key.

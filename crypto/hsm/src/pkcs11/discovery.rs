@@ -106,7 +106,8 @@ fn test_gcm(
     slot: Slot,
     profile: &mut DeviceProfile,
 ) -> Result<Option<&'static str>, OpenError> {
-    let (mut why, mut repeats) = (None, None);
+    let mut why = None;
+    let mut repeats = None;
     for iv_source in IvSource::CANDIDATES {
         // Use a new session for each test, because a rejected call may leave an operation active.
         let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
@@ -163,7 +164,8 @@ fn test_ivs(raw: &Raw, iv_source: IvSource) -> Result<GcmTestResult, OpenError> 
                 return Err(OpenError::Unusable { reason: fault.into_error().to_string() });
             }
         };
-    let (plaintext, aad) = (b"strongroom", b"trial");
+    let plaintext = b"strongroom";
+    let aad = b"trial";
     let seal = || cipher::seal(raw, iv_source, key, plaintext, aad);
     let tested = seal().and_then(|sealed| {
         let opened = cipher::open(raw, key, &sealed, aad)?;

@@ -86,7 +86,8 @@ fn read(objects: &TokenObjects, kek: KekId) -> Result<Option<MemoryKek>, Fault> 
 fn open(objects: &TokenObjects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
     let kinds = [AttributeType::Application, AttributeType::Value];
     let matches = objects.raw().get_attributes(object, &kinds).map_err(|error| classify(&error))?;
-    let (mut owner, mut share) = (None, Vec::new());
+    let mut owner = None;
+    let mut share = Vec::new();
     for attribute in matches {
         if let Attribute::Application(bytes) = attribute {
             owner = String::from_utf8(bytes).ok();

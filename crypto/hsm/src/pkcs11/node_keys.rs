@@ -116,7 +116,8 @@ pub(super) fn check_enforcement(
     private: ObjectHandle,
     enrolment_spki: &[u8],
 ) -> Result<(), Fault> {
-    let (mut profile, is_in_use) = (objects.profile(), count_keks(objects)? > 0);
+    let mut profile = objects.profile();
+    let is_in_use = count_keks(objects)? > 0;
     enforcement::check(objects.raw(), &mut profile, enrolment_spki, private, is_in_use)?;
     *objects.shared().profile() = profile;
     Ok(())
@@ -171,7 +172,8 @@ pub(super) fn public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys
 pub(super) fn rsa_spki(objects: &TokenObjects, public: ObjectHandle) -> Result<Vec<u8>, Fault> {
     let kinds = [AttributeType::Modulus, AttributeType::PublicExponent];
     let matches = objects.raw().get_attributes(public, &kinds);
-    let (mut modulus, mut exponent) = (None, None);
+    let mut modulus = None;
+    let mut exponent = None;
     for attribute in matches.map_err(|error| classify(&error))? {
         if let Attribute::Modulus(bytes) = attribute {
             modulus = Some(bytes);

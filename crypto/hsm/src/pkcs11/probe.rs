@@ -114,7 +114,8 @@ fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Faul
 
 /// Measures the average time to unwrap a key, using sequential calls.
 fn measure(objects: &TokenObjects, iv_source: IvSource) -> Result<Finding, Fault> {
-    let (raw, fault) = (objects.raw(), |error| classify(&error));
+    let raw = objects.raw();
+    let fault = |error| classify(&error);
     let template = kek::trial(objects.profile().limits_mechanisms());
     let key = raw.generate_key(&Mechanism::AesKeyGen, &template).map_err(fault)?;
     let timed = (|| {

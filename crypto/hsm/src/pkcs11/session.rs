@@ -44,7 +44,8 @@ impl TokenSession {
     /// Wraps an open session. The caller must hold the library's call guard.
     pub(super) fn new(raw: Raw, library: Arc<Library>, shared: Arc<SharedTokenState>) -> Self {
         let objects = TokenObjects::new(raw, shared);
-        let (keks, identity) = (DeviceKeks::default(), IdentityKey::default());
+        let keks = DeviceKeks::default();
+        let identity = IdentityKey::default();
         let initialization = library.initialization();
         Self { library, initialization, keys: SessionKeys { objects, keks, identity } }
     }

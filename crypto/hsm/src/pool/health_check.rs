@@ -29,7 +29,8 @@ impl HealthCheck {
     /// test ciphertext is registered yet, it looks up the node's signing key instead. If the node
     /// has no keys either, it requests random bytes.
     pub(super) fn run(&self) -> Result<(), HsmError> {
-        let (canary, node) = (self.known_keys.last_canary(), self.known_keys.node().ok());
+        let canary = self.known_keys.last_canary();
+        let node = self.known_keys.node().ok();
         let known_keys = Arc::clone(&self.known_keys);
         let submit = |job| self.queue.submit_first(job);
         call::blocking(Operation::Canary, self.limit, submit, move |session| {

@@ -87,8 +87,10 @@ impl Workers {
 
     fn spawn_worker(&mut self) {
         let state = Arc::new(WorkerState::default());
-        let (own, hsm) = (Arc::clone(&state), Arc::clone(&self.hsm));
-        let (queue, size) = (Arc::clone(&self.queue), Arc::clone(&self.size));
+        let own = Arc::clone(&state);
+        let hsm = Arc::clone(&self.hsm);
+        let queue = Arc::clone(&self.queue);
+        let size = Arc::clone(&self.size);
         let run = move || work(&mut Worker::new(hsm), &own, &queue, &size);
         if let Some(thread) = thread::spawn("hsm-worker", run) {
             self.threads.push((state, thread));

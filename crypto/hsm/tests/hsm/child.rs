@@ -98,7 +98,8 @@ fn library(module: Module) -> PathBuf {
 /// identical bytes.
 fn build_quirks() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (module, fresh) = (folder.join("quirks.so"), tempfile::NamedTempFile::new_in(folder));
+    let module = folder.join("quirks.so");
+    let fresh = tempfile::NamedTempFile::new_in(folder);
     let fresh = fresh.unwrap().into_temp_path();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/quirks/quirks.c");
     let built = Command::new("cc")

@@ -7,7 +7,8 @@ use super::support::{KEK, Result, TestToken, distribute_kek, verifies, wait_for_
 
 /// Runs the HSM conformance tests on two newly initialized tokens.
 pub(crate) async fn run_suite(first: &TestToken, second: &TestToken) -> Result {
-    let (ours, theirs) = (first.open(), second.open());
+    let ours = first.open();
+    let theirs = second.open();
     node_keys_are_stable_and_sign(&ours).await?;
     shared_kek_unwraps_keys_from_the_other_slot(&ours, &theirs).await?;
     corrupt_key_is_not_a_device_failure(&ours).await?;
@@ -81,7 +82,8 @@ async fn corrupt_key_is_not_a_device_failure(slot: &Slot) -> Result {
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     let GcmCiphertext { iv, ciphertext } = sealed.clone();
     let with = |iv: &[u8], ciphertext: &[u8]| {
-        let (iv, ciphertext) = (iv.to_vec(), ciphertext.to_vec());
+        let iv = iv.to_vec();
+        let ciphertext = ciphertext.to_vec();
         GcmCiphertext { iv, ciphertext }
     };
     let changed = |bytes: &[u8], at: usize| {

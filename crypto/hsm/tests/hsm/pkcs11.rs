@@ -35,7 +35,8 @@ on_every_module!(
 #[ignore = "runs in a child"]
 async fn epochs_cross_between_kinds() -> Result {
     let directory = tempfile::tempdir()?;
-    let (soft, file) = (token("one").open(), embedded(directory.path(), "token").open());
+    let soft = token("one").open();
+    let file = embedded(directory.path(), "token").open();
     assert_slots_interoperate(&soft, &file).await?;
     println!("FIGURE {} = {}", soft.info().model, soft.info().profile);
     soft.close().await;

@@ -151,7 +151,8 @@ async fn the_device_makes_ivs_of_16() -> Result {
 async fn the_device_makes_ivs(length: usize) -> Result {
     contract::run_suite(&token("one"), &token("two")).await?;
     let folder = tempfile::tempdir()?;
-    let (device, file) = (token("one").open(), embedded(folder.path(), "token").open());
+    let device = token("one").open();
+    let file = embedded(folder.path(), "token").open();
     assert_slots_interoperate(&device, &file).await?;
     assert_eq!((device.suite(), file.suite()), (WrapSuite::DeviceIv, WrapSuite::HostIv));
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await?;

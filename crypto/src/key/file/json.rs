@@ -87,7 +87,8 @@ impl Jwk<'_> {
         let algorithm = Algorithm::ALL.iter().copied().find(is_named);
         let algorithm =
             algorithm.ok_or(KeyFileError::Unsupported("a JWK of an unknown type or curve"))?;
-        let (private, public) = (self.bytes(private)?, self.bytes(public)?);
+        let private = self.bytes(private)?;
+        let public = self.bytes(public)?;
         let key = if algorithm.family() == Family::Ecdsa {
             let mut point = vec![4];
             for coordinate in [public, self.bytes("y")?] {

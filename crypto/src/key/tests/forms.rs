@@ -191,7 +191,8 @@ proptest! {
         algorithm in asymmetric(),
         damage in Mutation::any(),
     ) {
-        let (key, signed) = (key(algorithm), SigningInput::Message(b"message"));
+        let key = key(algorithm);
+        let signed = SigningInput::Message(b"message");
         let whole = key.public().unwrap();
         let public = PublicKey::new(algorithm, damage.apply(whole.raw()));
         if let Some(&scheme) = algorithm.signing_schemes().last() {

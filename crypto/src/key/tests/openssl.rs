@@ -98,7 +98,8 @@ fn signatures_interoperate_with_openssl() {
 }
 
 fn oaep(key: &Key, scheme: Scheme, direction: &str, input: &[u8]) -> Vec<u8> {
-    let (private, hash) = (TempFile::private(key), hash(scheme));
+    let private = TempFile::private(key);
+    let hash = hash(scheme);
     let options = format!("-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:{hash}");
     openssl(&format!("pkeyutl {direction} -inkey {private} {options}"), input)
 }
@@ -137,7 +138,8 @@ fn oaep_with_a_label_and_another_mask_hash_interoperates_with_openssl() {
 
 #[test]
 fn rsa_aes_kwp_is_an_oaep_block_and_then_rfc_5649() {
-    let (key, material) = (key(Algorithm::Rsa2048), [7; 100]);
+    let key = key(Algorithm::Rsa2048);
+    let material = [7; 100];
     let ours = key.wrap(Scheme::RsaAesKwp, b"", &bytes(&material)).unwrap();
     let aes = oaep(key, Scheme::RsaOaepSha256, "-decrypt", &ours[..256]);
     let wrap = format!("enc -id-aes256-wrap-pad -iv A65959A6 -K {}", hex::encode(&aes));

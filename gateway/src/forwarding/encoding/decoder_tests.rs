@@ -121,7 +121,8 @@ fn nesting_is_limited() {
 #[test]
 fn huge_lengths_and_deep_nesting_are_rejected() {
     // An array that claims 4 billion elements, and 100,000 nested arrays.
-    let (long, deep) = ([0xdd, 0xff, 0xff, 0xff, 0xff], vec![0x91; 100_000]);
+    let long = [0xdd, 0xff, 0xff, 0xff, 0xff];
+    let deep = vec![0x91; 100_000];
     for bytes in [&long[..], &deep] {
         assert!(decode::<serde_json::Value>(bytes).is_err());
         assert!(decode::<Vec<u64>>(bytes).is_err());

@@ -75,7 +75,8 @@ fn add_json(suite: &mut Suite<MessagePack>) {
 fn add_framing(suite: &mut Suite<MessagePack>) {
     suite.bytes("prefix", &[REQUEST_PREFIX]);
 
-    let (request, mut body) = (crate::tests::request(), golden::sample::<Record>());
+    let request = crate::tests::request();
+    let mut body = golden::sample::<Record>();
     // The golden entry was written before these fields existed.
     body.about.omits_secret = false;
     body.about.aws_caller = None;

@@ -47,7 +47,8 @@ impl ApplyContext<'_> {
     pub(crate) fn revoke_object(&mut self, it: &RevokeObject) -> Result<Receipt, ApplyError> {
         let mut before = self.load_target(&it.target)?;
         let target = it.target.at_any_revision();
-        let (id, was_compromised) = (before.id, before.lifecycle.phase.compromise().is_some());
+        let id = before.id;
+        let was_compromised = before.lifecycle.phase.compromise().is_some();
         // Some databases revoke a key that they never activated before they destroy it.
         if (before.state, &it.step) == (KeyState::PreActive, &LifecycleStep::Deactivate) {
             before.lifecycle_mut().apply_step(&it.step, self.now);

@@ -251,7 +251,8 @@ impl ApplyContext<'_> {
     ) -> Result<(), ApplyError> {
         if key.namespace != Namespace::system() && self.supports_lifecycle()? {
             let mut all = view::transitions(&self.draft, key)?;
-            let (by, revision) = (self.by.clone(), self.revision);
+            let by = self.by.clone();
+            let revision = self.revision;
             all.push(Transition { version, state, at: self.now, by, revision });
             let recent = &all[all.len().saturating_sub(TRANSITIONS_MAX)..];
             self.draft.put(at::transitions(key.id), &recent);
@@ -297,7 +298,8 @@ pub(crate) fn check_key_state(key: &Key, operation: Operation) -> Result<(), Rej
 }
 
 pub(crate) fn check_version_state(stored: &KeyVersion, operation: Operation) -> Result<(), Reject> {
-    let (state, subject) = (stored.state.kind(), format!("version {}", stored.version));
+    let state = stored.state.kind();
+    let subject = format!("version {}", stored.version);
     if state.allows(operation) {
         return Ok(());
     }

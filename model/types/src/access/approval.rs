@@ -37,7 +37,8 @@ impl Right {
     /// them: those, and all others that share an effect with one. Empty if `operation` is unknown, or
     /// cannot need approval.
     pub fn covered_by(operation: &str) -> impl Iterator<Item = Self> {
-        let (right, group) = (operation.parse::<Self>().ok(), operation.parse::<RightGroup>().ok());
+        let right = operation.parse::<Self>().ok();
+        let group = operation.parse::<RightGroup>().ok();
         let is_named =
             move |it: &Self| Some(*it) == right || group.is_some_and(|group| it.is_in(&[group]));
         let effects: Vec<_> =

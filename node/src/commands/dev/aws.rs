@@ -15,7 +15,8 @@ pub(super) async fn write_variables(
     addresses: &[Option<String>],
 ) -> Result<Option<String>, String> {
     let Some(address) = addresses.iter().flatten().next() else { return Ok(None) };
-    let (path, io) = (plan.dir.join("aws.env"), |error: io::Error| error.to_string());
+    let path = plan.dir.join("aws.env");
+    let io = |error: io::Error| error.to_string();
     let client = plan.client()?;
     let credentials = if let Ok(old) = fs::read_to_string(&path) {
         old.lines()
@@ -26,12 +27,14 @@ pub(super) async fn write_variables(
         let roles = Some(vec![TokenRole::Admin, TokenRole::Officer, TokenRole::User]);
         let body = CreateAccessKey { name: "dev".into(), roles, ..CreateAccessKey::default() };
         let created = client.create_access_key(&body).await.map_err(|error| error.to_string())?;
-        let (id, secret) = (&created.access_key_id, created.secret_access_key.expose());
+        let id = &created.access_key_id;
+        let secret = created.secret_access_key.expose();
         format!("export AWS_ACCESS_KEY_ID={id}\nexport AWS_SECRET_ACCESS_KEY={secret}\n")
     };
     let settings = client.settings().await.map_err(|error| error.to_string())?;
     let region = settings.aws.ok_or("the cluster has no AWS region")?.region;
-    let (endpoint, ca) = (format!("https://{address}"), shell_quote(&plan.ca()));
+    let endpoint = format!("https://{address}");
+    let ca = shell_quote(&plan.ca());
     let variables = format!(
         "export AWS_ENDPOINT_URL_KMS={endpoint}\nexport AWS_ENDPOINT_URL_STS={endpoint}\n\
          export AWS_REGION={region}\nexport AWS_DEFAULT_REGION={region}\nexport AWS_CA_BUNDLE={ca}\n{credentials}"

@@ -227,7 +227,9 @@ async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
 async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        let (mut serving, mut failed, mut starting) = (0, Vec::new(), Vec::new());
+        let mut serving = 0;
+        let mut failed = Vec::new();
+        let mut starting = Vec::new();
         for (node, child) in plan.nodes.iter().zip(&mut servers.0) {
             let has_exited = !matches!(child.try_wait(), Ok(None));
             let phase = node.admin().node().await.map(|view| view.phase);

@@ -50,7 +50,8 @@ pub(super) fn write_path(plan: &ClusterPlan, folder: Option<&Path>) -> io::Resul
 
 /// Sets a variable in the `env` file, unless the user has deleted that file.
 pub(super) fn set_variable(plan: &ClusterPlan, name: &str, value: &str) -> io::Result<()> {
-    let (env, start) = (plan.dir.join("env"), format!("export {name}="));
+    let env = plan.dir.join("env");
+    let start = format!("export {name}=");
     let Ok(old) = fs::read_to_string(&env) else { return Ok(()) };
     let others: String =
         old.lines().filter(|it| !it.starts_with(&start)).flat_map(|it| [it, "\n"]).collect();
@@ -63,7 +64,8 @@ pub(super) fn write_vault_variables(
     addresses: &[Option<String>],
 ) -> io::Result<()> {
     let Some(address) = addresses.iter().flatten().next() else { return Ok(()) };
-    let (ca, token) = (shell_quote(&plan.ca()), fs::read_to_string(plan.token())?);
+    let ca = shell_quote(&plan.ca());
+    let token = fs::read_to_string(plan.token())?;
     let variables = format!(
         "export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={ca}\nexport VAULT_TOKEN={token}\n"
     );
@@ -141,7 +143,8 @@ pub(super) fn write_cluster(
 }
 
 fn replace_cluster(dir: &Path, document: &Value) -> io::Result<()> {
-    let (temp_path, path) = (dir.join("cluster.json.tmp"), dir.join("cluster.json"));
+    let temp_path = dir.join("cluster.json.tmp");
+    let path = dir.join("cluster.json");
     secret_file::write(
         &temp_path,
         &serde_json::to_vec_pretty(document).expect("a JSON value always serializes"),

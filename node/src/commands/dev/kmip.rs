@@ -16,7 +16,8 @@ pub(super) async fn write_client_files(
     addresses: &[Option<String>],
 ) -> Result<(), String> {
     let Some(address) = addresses.iter().flatten().next() else { return Ok(()) };
-    let (certificate, key) = (plan.dir.join("kmip-cert.pem"), plan.dir.join("kmip-key.pem"));
+    let certificate = plan.dir.join("kmip-cert.pem");
+    let key = plan.dir.join("kmip-key.pem");
     let io = |error: io::Error| error.to_string();
     if !certificate.exists() {
         let registered = register(plan).await?;
@@ -33,8 +34,8 @@ pub(super) async fn write_client_files(
 }
 
 async fn register(plan: &ClusterPlan) -> Result<wire::RegisteredCertificate, String> {
-    let (roles, ttl) =
-        (Some(vec![TokenRole::Officer, TokenRole::User]), Some(Span::from_days(3650)));
+    let roles = Some(vec![TokenRole::Officer, TokenRole::User]);
+    let ttl = Some(Span::from_days(3650));
     let body =
         RegisterCertificate { name: "dev".into(), roles, ttl, ..RegisterCertificate::default() };
     plan.client()?.register_certificate(&body).await.map_err(|error| error.to_string())

@@ -13,8 +13,8 @@ use super::plan::ClusterPlan;
 /// signatures, except for `minting` (whether admins may grant themselves roles). Does nothing if
 /// the cluster's data format is older than version 4, which introduced `development`.
 pub(super) async fn mark_as_development(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
-    let (ca, token) =
-        (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);
+    let ca = files::read_text(&plan.dir.join("ca.pem"))?;
+    let token = files::read_text(&plan.dir.join("token"))?;
 
     let client =
         Client::builder(plan.addresses()).ca_pem(ca.as_str()).token(token.trim()).build()?;

@@ -35,7 +35,8 @@ pub(super) async fn kill(member: &NodeOptions) -> Result<(), String> {
         return Err(format!("{} is not running", node.name));
     };
     stop_process(&node, process, Signal::KILL).await?;
-    let (name, dir_option) = (&node.name, data_dir_option(&member.data_dir));
+    let name = &node.name;
+    let dir_option = data_dir_option(&member.data_dir);
     let next =
         format!("{name} is killed. To start it again: strongroom dev restart {name}{dir_option}");
     cli::print(&next).map_err(text)
@@ -51,7 +52,8 @@ pub(super) fn data_dir_option(dir: &Path) -> String {
 }
 
 pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
-    let (node, dir) = (find(member)?, &member.data_dir);
+    let node = find(member)?;
+    let dir = &member.data_dir;
     if !ClusterLock::is_taken(dir) {
         let dir_option = data_dir_option(dir);
         return Err(format!(

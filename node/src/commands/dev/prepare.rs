@@ -82,9 +82,11 @@ fn config(node: &PlannedNode, token: &str, segment_leaves: &str) -> String {
     let PlannedNode { name, zone, base, .. } = node;
     let advertised = node.peer_address();
     let quoted = |path: &Path| format!("{:?}", path.display().to_string());
-    let (data_dir, pin_file) = (quoted(&node.data_dir()), quoted(&node.pin_file()));
+    let data_dir = quoted(&node.data_dir());
+    let pin_file = quoted(&node.pin_file());
     let zone = zone.as_ref().map_or_else(String::new, |zone| format!("zone = {zone:?}\n"));
-    let (peers, admin) = (base + 1, base + 2);
+    let peers = base + 1;
+    let admin = base + 2;
     // In the `[hsm]` section, write `pin_file` before the HSM settings in `token`. Those may start
     // another TOML table, and `pin_file` would then end up in it.
     let (api, hsm) = if node.is_arbiter() {

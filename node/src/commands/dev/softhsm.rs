@@ -31,7 +31,9 @@ pub(super) fn tokens_dir(node: &PlannedNode) -> PathBuf {
 
 /// Initializes a node's token and returns the settings for its `[hsm]` section.
 pub(super) fn create_token(node: &PlannedNode, pin: &str) -> Result<String, String> {
-    let (module, conf, tokens) = (module()?, conf(node), tokens_dir(node));
+    let module = module()?;
+    let conf = conf(node);
+    let tokens = tokens_dir(node);
     fs::create_dir_all(&tokens).map_err(|error| error.to_string())?;
     let text = format!(
         "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
@@ -50,7 +52,8 @@ pub(super) fn create_token(node: &PlannedNode, pin: &str) -> Result<String, Stri
         return Err(format!("softhsm2-util: {}", stderr.trim()));
     }
     let quoted = |path: &Path| format!("{:?}", path.display().to_string());
-    let (module, conf) = (quoted(&module), quoted(&conf));
+    let module = quoted(&module);
+    let conf = quoted(&conf);
     let name = &node.name;
     Ok(format!(
         "kind = \"pkcs11\"\nmodule = {module}\ntoken_label = \"{name}\"\n\

@@ -175,7 +175,8 @@ fn each_authority_on_the_path_must_be_allowed_to_sign() {
 
 #[test]
 fn another_ca_with_the_same_name_is_untrusted() {
-    let (ours, other) = (Authority::root(P256, AS_IS), Authority::root(P256, AS_IS));
+    let ours = Authority::root(P256, AS_IS);
+    let other = Authority::root(P256, AS_IS);
     let middle = ours.below("middle", AS_IS);
     for chain in [
         vec![other.leaf(AS_IS)],

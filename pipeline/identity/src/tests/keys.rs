@@ -109,7 +109,8 @@ fn a_fingerprint_covers_the_whole_key() {
 
 #[test]
 fn a_discovery_document_must_name_its_issuer() {
-    let (issuer, keys) = ("https://id.example", "https://id.example/keys");
+    let issuer = "https://id.example";
+    let keys = "https://id.example/keys";
     for (changes, expected) in [
         (json!({}), Ok(keys.to_owned())),
         (json!({"issuer": "https://id.example/"}), Err(IssuerConfigError::IssuerMismatch)),

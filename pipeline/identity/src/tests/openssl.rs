@@ -70,10 +70,8 @@ fn uri_and_email_constraints_agree_with_openssl() {
         ("permitted;email:.example,excluded;email:ann@a.example", "email:ann@a.example", false),
         ("permitted;email:.example,excluded;email:ann@a.example", "email:bob@a.example", true),
     ] {
-        let (ca, leaf) = (
-            &*format!("nameConstraints=critical,{constraints}"),
-            &*format!("subjectAltName={names}"),
-        );
+        let ca = &*format!("nameConstraints=critical,{constraints}");
+        let leaf = &*format!("subjectAltName={names}");
         for extensions in [[ca, "", leaf], ["", ca, leaf]] {
             let (chain, openssl_accepts) = issue(extensions);
             assert_eq!(openssl_accepts, is_valid, "{extensions:?}");

@@ -21,7 +21,8 @@ fn each_algorithm_verifies_with_its_own_key_only() {
     let signers: Vec<_> = JwtAlgorithm::ALL.iter().copied().map(Signer::new).collect();
     let keys: Vec<_> = signers.iter().map(Signer::key).collect();
     for (index, signer) in signers.iter().enumerate() {
-        let (text, mut others) = (signer.good(), keys.clone());
+        let text = signer.good();
+        let mut others = keys.clone();
         let own = others.remove(index);
         assert!(is_jwt(text.as_bytes()));
         assert_eq!(signer_of(&text, &keys), Ok(index), "{}", own.algorithm);
@@ -72,7 +73,9 @@ fn public_key_is_never_used_as_hmac_secret() {
 #[test]
 fn only_a_missing_key_reports_unknown_key() {
     let signer = Signer::new(Es256);
-    let (own, unrelated, rsa) = (signer.key(), Signer::new(Es256).key(), Signer::new(Ps256).key());
+    let own = signer.key();
+    let unrelated = Signer::new(Es256).key();
+    let rsa = Signer::new(Ps256).key();
     let renamed = JwtKey { kid: Some("old".into()), ..own.clone() };
     for (kid, keys, expected) in [
         (Some("k"), vec![], Err(CredentialError::UnknownKey)),
@@ -93,7 +96,8 @@ fn only_a_missing_key_reports_unknown_key() {
 
 #[test]
 fn ambiguous_json_is_rejected() {
-    let (signer, header) = (Signer::new(EdDsa), r#"{"alg":"EdDSA"}"#);
+    let signer = Signer::new(EdDsa);
+    let header = r#"{"alg":"EdDSA"}"#;
     let claims = |more: &str| format!("{{{more},{}", &good_claims().to_string()[1..]);
     let good = claims(r#""a":{"b":[1,-1,0.5,null,true]}"#);
     assert_eq!(signer_of(signer.sign(header, &good), &[signer.key()]), Ok(0));
@@ -131,7 +135,8 @@ fn oversized_jwt_is_rejected() {
 fn signature_encoding_is_canonical() {
     for algorithm in JwtAlgorithm::ALL {
         let signer = Signer::new(*algorithm);
-        let (text, keys) = (signer.good(), [signer.key()]);
+        let text = signer.good();
+        let keys = [signer.key()];
         let (head, tail) = text.rsplit_once('.').unwrap();
         let signature = URL_SAFE_NO_PAD.decode(tail).unwrap();
         let longer = [[&[0], &signature[..]].concat(), [&signature[..], &[0]].concat()];
@@ -146,7 +151,8 @@ fn signature_encoding_is_canonical() {
 
 /// Adds two big-endian numbers of equal length. Returns `None` on overflow.
 fn sum(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
-    let (mut sum, mut carry) = (first.to_vec(), false);
+    let mut sum = first.to_vec();
+    let mut carry = false;
     for (byte, more) in sum.iter_mut().zip(second).rev() {
         (*byte, carry) = byte.carrying_add(*more, carry);
     }

@@ -82,8 +82,8 @@ impl Signer {
     }
 
     pub(super) fn sign(&self, header: &str, claims: &str) -> String {
-        let (signed, random) =
-            (format!("{}.{}", encode(header), encode(claims)), SystemRandom::new());
+        let signed = format!("{}.{}", encode(header), encode(claims));
+        let random = SystemRandom::new();
         let signature = match &self.pair {
             Pair::Rsa(padding) => {
                 let mut signature = vec![0; RSA.public_modulus_len()];

@@ -315,9 +315,7 @@ fn has_only(tests: &[Expression]) -> Expression {
     };
     let has_members =
         |count| format!("context.aad like \"{{\\\"{}*\"", "*\\\",\\\"".repeat(count - 1));
-    let (members, found) = (
-        count((1..=tests.len() + 1).map(has_members).collect()),
-        count(tests.iter().map(Expression::text).collect()),
-    );
+    let members = count((1..=tests.len() + 1).map(has_members).collect());
+    let found = count(tests.iter().map(Expression::text).collect());
     Expression::Cedar(format!("{members} <= {found}"))
 }

@@ -47,8 +47,8 @@ pub enum Referent {
 pub(super) fn in_head(statement: &Statement) -> Vec<Reference> {
     let kind =
         if let PrincipalMatcher::Group(kind, _) = statement.principals() { *kind } else { None };
-    let (principal, resource) =
-        (statement.cedar.principal_constraint(), statement.cedar.resource_constraint());
+    let principal = statement.cedar.principal_constraint();
+    let resource = statement.cedar.resource_constraint();
     let uids = [principal.as_inner().get_euid(), resource.as_inner().get_euid()];
     let references = uids.into_iter().flatten().filter_map(|uid| {
         let referent = entity_referent(uid, kind, statement.effect() == Effect::Forbid)?;

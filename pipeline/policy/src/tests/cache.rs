@@ -12,7 +12,8 @@ const ON_LABEL: &str = r#"resource.hasTag("env") && resource.getTag("env") == "p
 
 #[test]
 fn only_referenced_attributes_cause_cache_misses() {
-    let (mut case, cache) = (Case::new(), VerdictCache::default());
+    let mut case = Case::new();
+    let cache = VerdictCache::default();
     let other = r#"forbid(principal, action == Action::"sign", resource) when { context.sealed };"#;
     case.put(
         ScopeLevel::Namespace,
@@ -32,7 +33,8 @@ fn only_referenced_attributes_cause_cache_misses() {
 
 #[test]
 fn only_the_statements_on_the_aad_are_evaluated_again() {
-    let (mut case, cache) = (Case::new(), VerdictCache::default());
+    let mut case = Case::new();
+    let cache = VerdictCache::default();
     case.put(
         ScopeLevel::Key,
         &[&when("permit", ON_LABEL), &when("forbid", r#"context.aad == "b""#)],
@@ -46,7 +48,8 @@ fn only_the_statements_on_the_aad_are_evaluated_again() {
 
 #[test]
 fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
-    let (mut case, cache) = (Case::new(), VerdictCache::default());
+    let mut case = Case::new();
+    let cache = VerdictCache::default();
     case.put(ScopeLevel::Key, &[&when("permit", ON_LABEL)]);
     assert!(cache.decide(&case.query()).is_allowed);
     let former = std::sync::Arc::downgrade(&case.rules[2].as_ref().unwrap().policies()[0]);
@@ -59,7 +62,8 @@ fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
 
 #[test]
 fn the_labels_of_a_namespace_without_rules_are_read_each_time() {
-    let (mut case, cache) = (Case::new(), VerdictCache::default());
+    let mut case = Case::new();
+    let cache = VerdictCache::default();
     case.put(ScopeLevel::Cluster, &[&when("permit", r#"resource.getTag("tier") == "gold""#)]);
     (case.level, case.rules[1]) = (ScopeLevel::Namespace, None);
     assert!(cache.decide(&case.query()).is_allowed);
@@ -69,7 +73,8 @@ fn the_labels_of_a_namespace_without_rules_are_read_each_time() {
 
 #[test]
 fn cross_check_detects_stale_entry_and_disables_cache() {
-    let (mut case, cache) = (Case::new(), VerdictCache::default());
+    let mut case = Case::new();
+    let cache = VerdictCache::default();
     case.put(ScopeLevel::Namespace, &[&when("permit", ON_LABEL)]);
     let allowed =
         |case: &Case, times| (0..times).filter(|_| cache.decide(&case.query()).is_allowed).count();
@@ -106,10 +111,12 @@ fn the_cost_of_a_decision() {
         ("aad", 101, true, 20_000),
         ("miss", 100, false, 200),
     ] {
-        let (mut case, cache) = (Case::new(), VerdictCache::default());
+        let mut case = Case::new();
+        let cache = VerdictCache::default();
         case.put(ScopeLevel::Namespace, &texts[..policies]).direct_roles[1] = only(TokenRole::User);
         case.context.aad = br#"{"tenant":"a"}"#;
-        let (query, start) = (case.query(), Instant::now());
+        let query = case.query();
+        let start = Instant::now();
         for _ in 0..times {
             let query = black_box(&query);
             let verdict = if is_cached { cache.decide(query) } else { crate::decide(query) };

@@ -66,7 +66,8 @@ impl Case {
     }
 
     pub(super) fn query(&self) -> AccessQuery<'_> {
-        let (name, labels) = (&self.names.0, &self.namespace_labels);
+        let name = &self.names.0;
+        let labels = &self.namespace_labels;
         let namespace = NamespaceFacts { name, is_frozen: false, labels };
         let key = KeyFacts {
             former_name: None,

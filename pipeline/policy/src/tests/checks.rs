@@ -137,7 +137,8 @@ fn errors_report_position_and_cause() {
             "never applies",
         ),
     ] {
-        let (diagnostics, offset) = (validation_errors(level, &text), text.find(marker).unwrap());
+        let diagnostics = validation_errors(level, &text);
+        let offset = text.find(marker).unwrap();
         if !matches!(&diagnostics[..], [item] if item.offset as usize == offset && item.message.contains(cause))
         {
             wrong.push((text, offset, diagnostics));

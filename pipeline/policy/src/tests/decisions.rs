@@ -77,7 +77,8 @@ fn only_its_own_policies_permit_the_use_of_a_key_that_is_policy_only() {
 
 #[test]
 fn no_scope_locks_out_the_admins_of_a_wider_one() {
-    let (admin, none) = (only(TokenRole::Admin), Roles::default());
+    let admin = only(TokenRole::Admin);
+    let none = Roles::default();
     let mut case = Case::new();
     case.put(Cluster, &[FORBID]).put(Namespace, &[FORBID]).put(Key, &[FORBID, "?"]);
     for (direct_roles, is_recovery, right, expected) in [
@@ -172,7 +173,8 @@ fn aad_text_and_pairs_respect_their_limits() {
         format!("{{{}}}", members.join(","))
     };
     let long = |bytes: usize| format!(r#"{{"k":"{}"}}"#, "v".repeat(bytes - 2));
-    let (some, none) = ("!context.aad_pairs.isEmpty()", "context.aad_pairs.isEmpty()");
+    let some = "!context.aad_pairs.isEmpty()";
+    let none = "context.aad_pairs.isEmpty()";
     let mut case = Case::new();
     for (aad, condition) in [
         (r#" {"a":"b", "\u0063":""} "#.into(), r#"context.aad_pairs == ["a=b", "c="]"#),

@@ -112,14 +112,17 @@ const CONDITIONS: &[&str] = &[
 #[test]
 fn optimized_and_cached_decisions_agree_with_cedar() {
     let number = |name, or| std::env::var(name).map_or(or, |text| text.parse().expect(name));
-    let (rounds, first) = (
-        number("POLICY_DECISIONS", 3_000_u64).div_ceil(DECISIONS_PER_ROUND),
-        number("POLICY_SEED", 0),
-    );
-    let (mut allowed, mut hits, mut erred, mut permitted, mut forbidden) = (0, 0, 0, 0, 0);
+    let rounds = number("POLICY_DECISIONS", 3_000_u64).div_ceil(DECISIONS_PER_ROUND);
+    let first = number("POLICY_SEED", 0);
+    let mut allowed = 0;
+    let mut hits = 0;
+    let mut erred = 0;
+    let mut permitted = 0;
+    let mut forbidden = 0;
     for seed in first..first + rounds {
         let mut rng = TestRng(seed);
-        let (mut state, cache) = (State::new(&mut rng), VerdictCache::default());
+        let mut state = State::new(&mut rng);
+        let cache = VerdictCache::default();
         let mut choices = [0; 17].map(|_| rng.below(1 << 16));
         for _ in 0..DECISIONS_PER_ROUND {
             // Change one input at a time, to detect inputs that are missing from the cache key.
@@ -129,7 +132,8 @@ fn optimized_and_cached_decisions_agree_with_cedar() {
             }
             let caller = caller(&choices);
             let query = state.query(&caller, &choices);
-            let (sliced, cached) = (decide(&query), cache.decide(&query));
+            let sliced = decide(&query);
+            let cached = cache.decide(&query);
             for verdict in [&sliced, &cached] {
                 assert!(
                     reference::agrees(&query, verdict),
@@ -198,7 +202,8 @@ impl State {
         let levels = [Cluster, ScopeLevel::Namespace, ScopeLevel::Namespace, Key, Key, Key, Key];
         let scopes = levels.map(|level| {
             let policies = (0..rng.below(6)).map(|_| rng.policy(level)).collect();
-            let (rules, labels) = (Rules::new(Revision(0), policies, rng.groups()), rng.labels());
+            let rules = Rules::new(Revision(0), policies, rng.groups());
+            let labels = rng.labels();
             Scope {
                 level,
                 rules,
@@ -235,7 +240,8 @@ impl State {
     }
 
     fn query<'a>(&'a self, caller: &'a Caller, choices: &[usize; 17]) -> AccessQuery<'a> {
-        let (at, right) = (choices[0] % 4, RIGHTS[choices[1] % RIGHTS.len()]);
+        let at = choices[0] % 4;
+        let right = RIGHTS[choices[1] % RIGHTS.len()];
         let [cluster, space, own] = [0, 1 + at % 2, 3 + at].map(|at| &self.scopes[at]);
         let name = &self.namespaces[at % 2];
         let namespace = NamespaceFacts { name, is_frozen: space.flag, labels: &space.labels };

@@ -31,7 +31,8 @@ fn forbid(action: &str, conditions: &str) -> String {
 
 #[test]
 fn a_forbid_that_leaves_an_equivalent_action_open_names_it() {
-    let (mfa, admin) = ("unless { context.mfa }", r#"when { context.roles.contains("admin") }"#);
+    let mfa = "unless { context.mfa }";
+    let admin = r#"when { context.roles.contains("admin") }"#;
     assert_warnings([
         (forbid("schedule_key_destruction", mfa), "not `schedule_version_destruction`"),
         (forbid("disable_version", ""), "not `disable_key`"),

@@ -76,7 +76,8 @@ impl AuthorizationContext<'_> {
     /// Returns `false` if the caller is from outside the namespace and only a key's own policy
     /// could allow it. Other errors must then stay hidden until an item is authorized.
     fn may_decrypt_with_any_key(&self) -> Result<bool, Error> {
-        let (caller, namespace) = (&self.caller, &self.request.namespace);
+        let caller = &self.caller;
+        let namespace = &self.request.namespace;
         let may_permit = |it: &Statement| {
             it.effect() == Effect::Permit
                 && it.matches_action(Right::Decrypt)
@@ -89,8 +90,8 @@ impl AuthorizationContext<'_> {
         }
         // This lookup need not be checked again at commit. It grants no access, and only affects
         // which error the caller gets.
-        let (records, grantee) =
-            (&self.view.untracked(), (model::GrantParty::Grantee, &caller.principal));
+        let records = &self.view.untracked();
+        let grantee = (model::GrantParty::Grantee, &caller.principal);
         if !view::key_grants(records, (namespace, None), Some(grantee), None, 1)?.is_empty() {
             return Ok(true);
         }

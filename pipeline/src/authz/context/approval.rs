@@ -38,9 +38,10 @@ impl AuthorizationContext<'_> {
     ) -> Result<(), Error> {
         // These reads need no tracking, because every change to a rule or an approval also changes
         // a record that is already in the read set.
-        let (records, requester) = (&self.view.untracked(), &self.caller.principal);
-        let (quorums, named) =
-            (subject.quorums(records, requester)?, self.request.named_approval());
+        let records = &self.view.untracked();
+        let requester = &self.caller.principal;
+        let quorums = subject.quorums(records, requester)?;
+        let named = self.request.named_approval();
         // A token from `recover-access` may delete a rule without approval, because the operators
         // signed for that token.
         let is_recovery = self.request.action == Action::DeleteApprovalRule
@@ -71,7 +72,8 @@ impl AuthorizationContext<'_> {
             None => view::current_approval(records, requester, &fingerprint)?,
         };
         if let Some(approval) = stored {
-            let (request, id) = (&approval.request, approval.request.id);
+            let request = &approval.request;
+            let id = approval.request.id;
             if (&request.requester, request.fingerprint) != (requester, fingerprint) {
                 return Err(Error::Invalid("this is not the request that was approved: send the same secret fields as before".into()));
             }
@@ -116,7 +118,8 @@ impl AuthorizationContext<'_> {
         quorums: &[Quorum],
         progress: &mut RequestProgress,
     ) -> Result<(), Error> {
-        let (request, tally) = (&approval.request, self.tally(approval, quorums)?);
+        let request = &approval.request;
+        let tally = self.tally(approval, quorums)?;
         if tally.have < tally.needed {
             return Err(Error::ApprovalRequired(Some(Box::new(PendingApproval::new(
                 request,
@@ -158,11 +161,14 @@ impl AuthorizationContext<'_> {
         Approval { request, .. }: &Approval,
         quorums: &[Quorum],
     ) -> Result<ApprovalTally, Error> {
-        let (requester, scope) = (self.people(&request.requester)?, request.subject.scope());
-        let (mut votes, mut approvers, mut counts) =
-            (Vec::new(), BTreeSet::new(), vec![0; quorums.len()]);
+        let requester = self.people(&request.requester)?;
+        let scope = request.subject.scope();
+        let mut votes = Vec::new();
+        let mut approvers = BTreeSet::new();
+        let mut counts = vec![0; quorums.len()];
         for vote in view::approval_votes(&self.view.untracked(), request.id)? {
-            let (people, mut is_counted) = (self.people(&vote.principal)?, false);
+            let people = self.people(&vote.principal)?;
+            let mut is_counted = false;
             if !people.is_empty()
                 && people.is_disjoint(&requester)
                 && people.is_disjoint(&approvers)
@@ -213,7 +219,8 @@ impl AuthorizationContext<'_> {
         scope: &Scope,
         context: Context<'_>,
     ) -> Result<bool, Error> {
-        let (resource, subject) = (self.load_resource(scope)?, &caller.subject);
+        let resource = self.load_resource(scope)?;
+        let subject = &caller.subject;
         let is_named = quorum.group.is_some() || quorum.role.is_some();
         let is_permitted = |it: &Caller| {
             let verdict = self.verdict(&resource, it, Right::Approve, context);

@@ -106,7 +106,8 @@ impl World {
         attribution: Option<Attribution>,
         change: Change,
     ) -> Result<Receipt, Reject> {
-        let (operation, attribution) = (OperationId(self.fresh_id()), attribution.map(Box::new));
+        let operation = OperationId(self.fresh_id());
+        let attribution = attribution.map(Box::new);
         let command =
             Command { at: self.now, operation, by, idempotency: None, attribution, change };
         self.index += 1;
@@ -149,7 +150,8 @@ impl World {
         role: TokenRole,
         namespace_name: &str,
     ) -> Change {
-        let (id, scope) = (BindingId(self.fresh_id()), Scope::Namespace(namespace(namespace_name)));
+        let id = BindingId(self.fresh_id());
+        let scope = Scope::Namespace(namespace(namespace_name));
         CreateBinding { id, holder, role, scope }.into()
     }
 
@@ -159,7 +161,8 @@ impl World {
     }
 
     fn make_callers(&mut self) {
-        let (source, persons) = (Vec::new(), BTreeSet::new());
+        let source = Vec::new();
+        let persons = BTreeSet::new();
         self.apply_ok(CreateMachine {
             id: MACHINE,
             namespace: namespace("team"),
@@ -168,7 +171,10 @@ impl World {
             source: source.clone(),
             persons: persons.clone(),
         });
-        let (id, machine, digest, ttl) = (SECRET, MACHINE, [10; 32], CREDENTIAL_TTL);
+        let id = SECRET;
+        let machine = MACHINE;
+        let digest = [10; 32];
+        let ttl = CREDENTIAL_TTL;
         self.apply_ok(CreateSecret {
             id,
             machine,
@@ -202,9 +208,12 @@ impl World {
                 .then_some(CallerKind::Token.token())
                 .into_iter()
                 .collect();
-            let (namespace, ttl) = (namespace("team"), Some(CREDENTIAL_TTL));
+            let namespace = namespace("team");
+            let ttl = Some(CREDENTIAL_TTL);
             let details = TokenDetails { namespace, parents, ttl, session, ..Default::default() };
-            let (id, digest, roles) = (caller.token(), caller.digest(), BTreeSet::new());
+            let id = caller.token();
+            let digest = caller.digest();
+            let roles = BTreeSet::new();
             self.apply_ok(IssueToken { id, name: "t".into(), digest, details, until: None, roles });
         }
         for caller in CallerKind::ALL {

@@ -134,7 +134,8 @@ impl CallerRequests {
         };
         if let Ok(ChangeResponse { replayed, index, .. }) = submitted {
             let leaf = request.progress.leaf;
-            let (request_id, operation) = (&*request.request_id, request.operation);
+            let request_id = &*request.request_id;
+            let operation = request.operation;
             info!(change = change_name, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
         }
         Ok(submitted)
@@ -187,7 +188,8 @@ impl CallerRequests {
             if let Err(reject) = self.system.check_format(&command.change)? {
                 return Ok(Err(reject));
             }
-            let (replica, proposal) = (self.local.replica(), command.clone());
+            let replica = self.local.replica();
+            let proposal = command.clone();
             let committed = match term {
                 Some(term) => replica.propose_in_term(term, proposal, request.deadline).await?,
                 None => replica.propose(proposal, request.deadline).await?,

@@ -46,7 +46,8 @@ pub(super) async fn generate(call: &mut Call<'_>) -> HandlerResult {
             );
         }
     };
-    let (aad, target) = (aad(input.encryption_context)?, call.target(&input.key_id).await?);
+    let aad = aad(input.encryption_context)?;
+    let target = call.target(&input.key_id).await?;
     let request = MakeDataKey {
         version: None,
         name: target.name.clone(),
@@ -72,7 +73,8 @@ pub(super) async fn generate_pair(call: &mut Call<'_>) -> HandlerResult {
     if !algorithm.has_public_key() {
         return Err(violation("KeyPairSpec", format_args!("be asymmetric")));
     }
-    let (aad, target) = (aad(input.encryption_context)?, call.target(&input.key_id).await?);
+    let aad = aad(input.encryption_context)?;
+    let target = call.target(&input.key_id).await?;
     let request = MakeDataKeyPair {
         name: target.name.clone(),
         algorithm,

@@ -101,10 +101,8 @@ pub(super) async fn reencrypt(call: &mut Call<'_>) -> HandlerResult {
     let (to_algorithm, to_scheme, to_aad) =
         parse_options(input.encryption_algorithm, input.encryption_context)?;
     let Source { target, item, algorithm, problem } = parse_source(call).await?;
-    let (to, from_version) = (
-        call.target(&input.key_id).await?,
-        Header::parse(&item.ciphertext).map(|it| Version(it.version)),
-    );
+    let to = call.target(&input.key_id).await?;
+    let from_version = Header::parse(&item.ciphertext).map(|it| Version(it.version));
     // Name no key in a denial, because either key could be its cause.
     call.resource = None;
     let item = ReencryptItem {
@@ -147,7 +145,8 @@ fn parse_options(
     context: EncryptionContext,
 ) -> Result<(String, Option<Scheme>, Vec<u8>), AwsError> {
     let algorithm = algorithm.unwrap_or_else(|| SYMMETRIC.into());
-    let (scheme, aad) = (one_of("EncryptionAlgorithm", &algorithm, &ENCRYPTION)?, aad(context)?);
+    let scheme = one_of("EncryptionAlgorithm", &algorithm, &ENCRYPTION)?;
+    let aad = aad(context)?;
     if scheme.is_some() && !aad.is_empty() {
         return Err(
             Code::Validation.invalid("An asymmetric algorithm takes no encryption context.")

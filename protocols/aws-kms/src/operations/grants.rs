@@ -136,10 +136,8 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
-    let (input, mut page) = (
-        call.input::<ListInput>()?,
-        call.input::<PageInput>()?.page(call.operation.name, 50, 100)?,
-    );
+    let input = call.input::<ListInput>()?;
+    let mut page = call.input::<PageInput>()?.page(call.operation.name, 50, 100)?;
     let id = input.grant_id.as_deref().map(parse_id).transpose()?;
     if id.is_some() {
         page.size = model_types::limits::KEY_GRANTS_MAX;

@@ -91,7 +91,8 @@ pub(super) async fn import(call: &mut Call<'_>) -> HandlerResult {
             Some((KeyId(*id), Time(u64::from_be_bytes(end.try_into().ok()?))))
         });
     let (id, valid_until) = token.ok_or_else(|| Code::InvalidImportToken.invalid(invalid_token))?;
-    let (expires_at, target) = (input.expiry()?, call.target(&input.key_id).await?);
+    let expires_at = input.expiry()?;
+    let target = call.target(&input.key_id).await?;
     let is_usable = match &target.key {
         Some(key) => call.gateway.dispatcher().has_import_key(&call.request, key.id, id).await?,
         None => false,

@@ -215,7 +215,8 @@ pub(super) async fn cancel_deletion(call: &mut Call<'_>) -> HandlerResult {
 
 pub(super) async fn last_usage(call: &mut Call<'_>) -> HandlerResult {
     let KeyDetails { key, usage, .. } = show(call).await?;
-    let (created, last) = (timestamp(key.created_at.0), usage.last.map(|it| timestamp(it.0)));
+    let created = timestamp(key.created_at.0);
+    let last = usage.last.map(|it| timestamp(it.0));
     Ok(json!({"KeyId": key.id.to_uuid(), "KeyLastUsage": {"Timestamp": last}, "TrackingStartDate": created, "KeyCreationDate": created}).into())
 }
 

@@ -35,7 +35,8 @@ pub(super) async fn get(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn put(call: &mut Call<'_>) -> HandlerResult {
-    let (input, target) = (call.input::<PutInput>()?, find(call).await?);
+    let input = call.input::<PutInput>()?;
+    let target = find(call).await?;
     let kind = target
         .key
         .map_or((Algorithm::Aes256Gcm, Purpose::EncryptDecrypt), |it| (it.algorithm, it.purpose));

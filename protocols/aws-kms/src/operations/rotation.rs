@@ -75,10 +75,8 @@ pub(super) async fn status(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
-    let (input, mut page) = (
-        call.input::<ListInput>()?,
-        call.input::<PageInput>()?.page(call.operation.name, 100, 1_000)?,
-    );
+    let input = call.input::<ListInput>()?;
+    let mut page = call.input::<PageInput>()?.page(call.operation.name, 100, 1_000)?;
     let choices = [("ROTATIONS_ONLY", false), ("ALL_KEY_MATERIAL", true)];
     if !one_of(
         "IncludeKeyMaterial",

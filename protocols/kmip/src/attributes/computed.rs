@@ -143,7 +143,8 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
 
 /// A key's usage limit: its unit, its total, and how much of it is left.
 pub(crate) fn usage_limit(KeyObject { key, usage, .. }: &KeyObject) -> Option<(u32, u64, u64)> {
-    let (limits, left) = (key.lifecycle.limits, usage.remaining(key.lifecycle.limits));
+    let limits = key.lifecycle.limits;
+    let left = usage.remaining(key.lifecycle.limits);
     let uses = limits.uses.zip(left.uses).map(|(total, left)| (usage_unit::OBJECT, total, left));
     uses.or(limits.bytes.zip(left.bytes).map(|(total, left)| (usage_unit::BYTE, total, left)))
 }

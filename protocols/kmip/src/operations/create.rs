@@ -39,7 +39,8 @@ pub(super) async fn create_key_pair(session: &mut Session<'_>, payload: &Item) -
     // Names are unique, so a common one goes to the private key alone.
     let mut public = private.clone();
     public.stored.retain(|attribute| !attribute.is_name());
-    let (private, public) = (private.with(payload, PRIVATE)?, public.with(payload, PUBLIC)?);
+    let private = private.with(payload, PRIVATE)?;
+    let public = public.with(payload, PUBLIC)?;
     let curve = private.curve.or(public.curve);
     let number = private.description.algorithm.or(public.description.algorithm);
     let algorithm = number.and_then(|it| {
@@ -53,7 +54,8 @@ pub(super) async fn create_key_pair(session: &mut Session<'_>, payload: &Item) -
 
 pub(super) async fn rekey_key_pair(session: &mut Session<'_>, payload: &Item) -> Response {
     let found = session.find(payload, tag::PRIVATE_KEY_UNIQUE_IDENTIFIER).await?;
-    let (old, now) = (session.show(found.name).await?, session.now());
+    let old = session.show(found.name).await?;
+    let now = session.now();
     let private = replacement(&old, object_type::PRIVATE_KEY, payload, now)?
         .with(payload, COMMON)?
         .with(payload, PRIVATE)?;
@@ -127,10 +129,8 @@ async fn generate_pair(
         (description.algorithm, description.bits) = (number, algorithms::describe(algorithm).bits);
     }
     let [private, public] = templates;
-    let (object, public) = (
-        private.finish(object_type::PRIVATE_KEY, algorithm),
-        public.finish(object_type::PUBLIC_KEY, algorithm),
-    );
+    let object = private.finish(object_type::PRIVATE_KEY, algorithm);
+    let public = public.finish(object_type::PUBLIC_KEY, algorithm);
     let request =
         CreateObject { object, public: Some(public), material: MaterialSource::Generated };
     let (private, public) = session.call(&request).await?.value;

@@ -41,7 +41,8 @@ pub(super) async fn derive_key(session: &mut Session<'_>, payload: &Item) -> Res
                 .because("the Object Type must be Symmetric Key or Secret Data"));
         }
     };
-    let (object, kdf) = (template.finish(new_type, algorithm), kdf(payload, bytes)?);
+    let object = template.finish(new_type, algorithm);
+    let kdf = kdf(payload, bytes)?;
     let request = DeriveObject {
         name: base.key.name,
         derivation: Derivation { kdf, export: object.export() },
@@ -79,8 +80,8 @@ fn kdf(payload: &Item, bytes: usize) -> Result<Kdf, Failure> {
         Some(hash::SHA512) => Some(KdfHash::Sha512),
         Some(_) | None => None,
     };
-    let (salt, data) =
-        (parameters.bytes_or_empty(tag::SALT)?, parameters.bytes_or_empty(tag::DERIVATION_DATA)?);
+    let salt = parameters.bytes_or_empty(tag::SALT)?;
+    let data = parameters.bytes_or_empty(tag::DERIVATION_DATA)?;
     if salt.len().max(data.len()) > AAD_MAX {
         return Err(Reason::LimitExceeded
             .because(format!("Salt and Derivation Data may have at most {AAD_MAX} bytes")));

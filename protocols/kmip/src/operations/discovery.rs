@@ -30,7 +30,8 @@ pub(super) async fn query(session: &mut Session<'_>, payload: &Item) -> Response
     let functions =
         payload.all(tag::QUERY_FUNCTION).map(Item::get).collect::<Result<Vec<u32>, _>>()?;
     session.call(&Authenticate {}).await?;
-    let (version, mut fields) = (session.version, Vec::new());
+    let version = session.version;
+    let mut fields = Vec::new();
     if functions.contains(&query::OPERATIONS) {
         fields.extend(Operation::all_in(version).map(|it| tag::OPERATION.enumeration(it.number)));
     }

@@ -53,7 +53,8 @@ async fn method(
                 .because("these OAEP parameters need release 0.4 on every node")),
         };
     }
-    let (iv, aad) = (payload.bytes_or_empty(tag::IV_COUNTER_NONCE)?, aad(payload)?);
+    let iv = payload.bytes_or_empty(tag::IV_COUNTER_NONCE)?;
+    let aad = aad(payload)?;
     Ok(Method::Raw(Cipher { iv, aad, ..parameters::cipher(&parameters)? }, parameters))
 }
 
@@ -67,11 +68,10 @@ fn lacks_iv(cipher: &Cipher) -> bool {
 }
 
 pub(super) async fn encrypt(session: &mut Session<'_>, payload: &Item) -> Response {
-    let (key, plaintext) = (
-        session.find(payload, tag::UNIQUE_IDENTIFIER).await?,
-        secret(payload.required(tag::DATA)?),
-    );
-    let (name, id) = (key.name.clone(), identifier(key.id));
+    let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
+    let plaintext = secret(payload.required(tag::DATA)?);
+    let name = key.name.clone();
+    let id = identifier(key.id);
     let (cipher, parameters) = match method(session, payload, &key).await? {
         Method::Raw(cipher, parameters) => (cipher, parameters),
         Method::Native(scheme, oaep) => {
@@ -116,12 +116,10 @@ pub(super) async fn encrypt(session: &mut Session<'_>, payload: &Item) -> Respon
 }
 
 pub(super) async fn decrypt(session: &mut Session<'_>, payload: &Item) -> Response {
-    let (key, data) = (
-        session.find(payload, tag::UNIQUE_IDENTIFIER).await?,
-        payload.required::<&[u8]>(tag::DATA)?,
-    );
-    let (name, tag) =
-        (key.name.clone(), payload.bytes_or_empty(tag::AUTHENTICATED_ENCRYPTION_TAG)?);
+    let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
+    let data = payload.required::<&[u8]>(tag::DATA)?;
+    let name = key.name.clone();
+    let tag = payload.bytes_or_empty(tag::AUTHENTICATED_ENCRYPTION_TAG)?;
     let result = match method(session, payload, &key).await? {
         Method::Raw(cipher, _) if lacks_iv(&cipher) => {
             return Err(Reason::MissingIv.because("send the IV of the ciphertext"));

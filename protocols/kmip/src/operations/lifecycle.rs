@@ -66,10 +66,8 @@ async fn transition<A: TypedRequest<Services>>(
 
 pub(super) async fn revoke(session: &mut Session<'_>, payload: &Item) -> Response {
     let given: &Item = payload.required(tag::REVOCATION_REASON)?;
-    let (code, message) = (
-        given.required(tag::REVOCATION_REASON_CODE)?,
-        given.optional::<&str>(tag::REVOCATION_MESSAGE)?,
-    );
+    let code = given.required(tag::REVOCATION_REASON_CODE)?;
+    let message = given.optional::<&str>(tag::REVOCATION_MESSAGE)?;
     // A long message is shortened, because it must not make a revocation fail.
     let message = message.map(|text| &text[..text.floor_char_boundary(REASON_MAX - 32)]);
     let fields = [tag::REVOCATION_REASON_CODE.enumeration(code)]

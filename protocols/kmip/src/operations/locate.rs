@@ -60,8 +60,8 @@ async fn search(
     wanted: usize,
 ) -> Result<(Vec<Match>, bool), Failure> {
     let page = Page { size: PAGE_SIZE_MAX as usize, after: None };
-    let (mut request, mut found) =
-        (FindObjects { attributes: criteria.indexed()?, page }, Vec::new());
+    let mut request = FindObjects { attributes: criteria.indexed()?, page };
+    let mut found = Vec::new();
     loop {
         let (objects, next) = session.call(&request).await?.value;
         found.extend(objects.iter().filter(|it| criteria.matches(it)).map(|it| Match {

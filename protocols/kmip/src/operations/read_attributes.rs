@@ -19,7 +19,8 @@ use crate::version::V2_0;
 pub(super) async fn get_attributes(session: &mut Session<'_>, payload: &Item) -> Response {
     let references = payload.all(tag::ATTRIBUTE_NAME).chain(payload.all(tag::ATTRIBUTE_REFERENCE));
     let names = references.map(encoding::parse_reference).collect::<Result<BTreeSet<_>, _>>()?;
-    let (object, version) = (session.load(payload).await?, session.version);
+    let object = session.load(payload).await?;
+    let version = session.version;
     let mut attributes = attributes_of(&object);
     // Attributes that PyKMIP cannot parse are normally omitted. It cannot parse an Alternative Name
     // either, so a response that has one may as well be complete.
@@ -57,8 +58,9 @@ pub(super) async fn get_attributes(session: &mut Session<'_>, payload: &Item) ->
 }
 
 pub(super) async fn get_attribute_list(session: &mut Session<'_>, payload: &Item) -> Response {
-    let (object, version, mut seen) =
-        (session.load(payload).await?, session.version, BTreeSet::new());
+    let object = session.load(payload).await?;
+    let version = session.version;
+    let mut seen = BTreeSet::new();
     let mut attributes = attributes_of(&object);
     attributes.extend(has_digest(session, &object).then(digest_placeholder));
     attributes.retain(|it| it.exists_in(version) && seen.insert(it.name.clone()));

@@ -38,10 +38,8 @@ pub(super) async fn signature_verify(session: &mut Session<'_>, payload: &Item) 
 
 pub(super) async fn mac(session: &mut Session<'_>, payload: &Item) -> Response {
     let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
-    let (message, algorithm) = (
-        payload.required::<&[u8]>(tag::DATA)?.to_vec(),
-        mac_algorithm(session, payload, &key).await?,
-    );
+    let message = payload.required::<&[u8]>(tag::DATA)?.to_vec();
+    let algorithm = mac_algorithm(session, payload, &key).await?;
     let items = vec![MacItem { message, version: None, algorithm, transit_hash: None }];
     let mac = only(session.call(&Mac { name: key.name, items }).await?)?.bytes;
     Ok(vec![identifier(key.id), tag::MAC_DATA.bytes(&mac)])
@@ -49,10 +47,8 @@ pub(super) async fn mac(session: &mut Session<'_>, payload: &Item) -> Response {
 
 pub(super) async fn mac_verify(session: &mut Session<'_>, payload: &Item) -> Response {
     let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
-    let (message, mac) = (
-        payload.required::<&[u8]>(tag::DATA)?.to_vec(),
-        payload.required::<&[u8]>(tag::MAC_DATA)?.to_vec(),
-    );
+    let message = payload.required::<&[u8]>(tag::DATA)?.to_vec();
+    let mac = payload.required::<&[u8]>(tag::MAC_DATA)?.to_vec();
     let algorithm = mac_algorithm(session, payload, &key).await?;
     let items = vec![VerifyMacItem {
         message,

@@ -194,14 +194,15 @@ fn decode_next(bytes: &mut &[u8], depth_left: usize) -> Result<Item, DecodeError
     let (tag, kind, length) = parse_header(*header);
     let padded = length.checked_next_multiple_of(8).and_then(|at| rest.split_at_checked(at));
     let (padded, rest) = padded.ok_or(DecodeError::Truncated)?;
-    let (mut body, invalid) = (&padded[..length], DecodeError::Value(tag));
+    let mut body = &padded[..length];
+    let invalid = DecodeError::Value(tag);
     *bytes = rest;
     let word = || <[u8; 4]>::try_from(body).or(Err(invalid));
     let long = || <[u8; 8]>::try_from(body).map(i64::from_be_bytes).or(Err(invalid));
     let value = match kind {
         1 => {
-            let (depth_left, mut items) =
-                (depth_left.checked_sub(1).ok_or(DecodeError::TooDeep)?, Vec::new());
+            let depth_left = depth_left.checked_sub(1).ok_or(DecodeError::TooDeep)?;
+            let mut items = Vec::new();
             while !body.is_empty() {
                 items.push(decode_next(&mut body, depth_left)?);
             }

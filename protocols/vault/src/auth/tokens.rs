@@ -38,7 +38,8 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
     }
     let is_set = |ttl: &Span| ttl.0 > 0;
     let ttl = fields.duration("ttl")?.filter(is_set).or(fields.duration("lease")?.filter(is_set));
-    let (name, renewable) = (fields.text("display_name")?, fields.optional_flag("renewable")?);
+    let name = fields.text("display_name")?;
+    let renewable = fields.optional_flag("renewable")?;
     let renewable = renewable.unwrap_or(true);
     let ttl = ttl.unwrap_or(DEFAULT_TTL);
     let ttl_max = fields.duration("explicit_max_ttl")?.filter(is_set);

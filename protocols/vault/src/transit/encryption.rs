@@ -16,16 +16,19 @@ use crate::fields::{Fields, decode_base64};
 use crate::reply::{Datum, Object, Reply, plain};
 
 pub(crate) async fn encrypt(call: &Call<'_>) -> HandlerResult {
-    let (batch, partial_failure) =
-        (Batch::read(&call.fields)?, partial_failure_status(&call.fields)?);
+    let batch = Batch::read(&call.fields)?;
+    let partial_failure = partial_failure_status(&call.fields)?;
     batch.require("plaintext", "missing plaintext to encrypt")?;
-    let (has_context, mut named) = (batch.has_context()?, call.named_key().await?);
+    let has_context = batch.has_context()?;
+    let mut named = call.named_key().await?;
     let parse = |named: &NamedKey| {
         batch.parse(|item| {
             reject_nonce(item)?;
             check_padding(item)?;
-            let (plaintext, version) = (item.secret("plaintext")?, item.key_version()?);
-            let (aad, context) = (item.bytes("associated_data")?, named.derivation_context(item)?);
+            let plaintext = item.secret("plaintext")?;
+            let version = item.key_version()?;
+            let aad = item.bytes("associated_data")?;
+            let context = named.derivation_context(item)?;
             Ok((
                 EncryptItem {
                     plaintext,
@@ -116,8 +119,8 @@ fn key_for_first_use(
 }
 
 pub(crate) async fn decrypt(call: &Call<'_>) -> HandlerResult {
-    let (batch, partial_failure) =
-        (Batch::read(&call.fields)?, partial_failure_status(&call.fields)?);
+    let batch = Batch::read(&call.fields)?;
+    let partial_failure = partial_failure_status(&call.fields)?;
     batch.require("ciphertext", "missing ciphertext to decrypt")?;
     batch.has_context()?;
     let named = call.named_key().await?;
@@ -177,8 +180,10 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
         .ok_or_else(|| VaultError::invalid("invalid bit length: `bits` must be 128, 256 or 512"))?;
     reject_nonce(fields)?;
     check_padding(fields)?;
-    let (version, named) = (fields.key_version()?, call.named_key().await?);
-    let (aad, context) = (fields.bytes("associated_data")?, named.derivation_context(fields)?);
+    let version = fields.key_version()?;
+    let named = call.named_key().await?;
+    let aad = fields.bytes("associated_data")?;
+    let context = named.derivation_context(fields)?;
     let request = MakeDataKey {
         // A leader of release 0.3 does not know this field, but can use the primary version.
         version: version.filter(|_| call.is_upgraded),

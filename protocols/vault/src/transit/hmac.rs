@@ -31,7 +31,8 @@ pub(super) async fn verify(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
     let transit_hash = Some(hash(&HashChoice::for_hmac(call)?.by_either_field)?);
     let named = call.named_key().await?;
     let parsed = batch.parse(|item| {
-        let (message, text) = (input(item)?, item.text("hmac")?);
+        let message = input(item)?;
+        let text = item.text("hmac")?;
         let (version, base64) = split_versioned(&text, "HMAC")?;
         let mac = decode_base64(base64)
             .ok_or_else(|| VaultError::invalid("unable to decode verification HMAC as base64"))?

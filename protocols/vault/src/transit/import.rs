@@ -28,7 +28,8 @@ pub(crate) async fn import(call: &Call<'_>) -> HandlerResult {
     }
     let mut new = read_new_key(call.key_name()?, fields)?;
     new.key.traits.origin = Origin::External;
-    let (pem, allows_rotation) = (fields.text("public_key")?, fields.flag("allow_rotation")?);
+    let pem = fields.text("public_key")?;
+    let allows_rotation = fields.flag("allow_rotation")?;
     if new.key.rotation_period.is_some() && !allows_rotation {
         return Err(VaultError::invalid(
             "allow_rotation must be set to true if auto-rotation is enabled",
@@ -56,7 +57,8 @@ pub(crate) async fn import(call: &Call<'_>) -> HandlerResult {
 
 pub(crate) async fn import_version(call: &Call<'_>) -> HandlerResult {
     call.fields.reject(&["public_key", "version"])?;
-    let (import, named) = (wrapped(&call.fields)?, call.named_key().await?);
+    let import = wrapped(&call.fields)?;
+    let named = call.named_key().await?;
     let imported = call.dispatch(&ImportTransitVersion { name: named.name.clone(), import }).await;
     imported
         .map(|_| Reply::empty())

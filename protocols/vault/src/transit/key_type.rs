@@ -114,7 +114,8 @@ pub(crate) fn read_new_key(
 }
 
 pub(crate) fn describe(TransitKey { key, versions }: &TransitKey) -> Value {
-    let (transit, family) = (key.lifecycle.transit, key.algorithm.family());
+    let transit = key.lifecycle.transit;
+    let family = key.algorithm.family();
     let is_public_only = key.purpose == Purpose::PublicOnly;
     let supports = |key_use: KeyUse| key_use.is_supported_by(key.algorithm, key.purpose);
     // Vault does not count the keys that it generated itself as imported.

@@ -18,7 +18,8 @@ use crate::error::{KeyContext, KeyOperation, VaultError};
 use crate::reply::Reply;
 
 pub(crate) async fn list(call: &Call<'_>) -> HandlerResult {
-    let (mut names, mut after) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut after = None;
     loop {
         let page = Page { size: PAGE_SIZE_MAX as usize, after };
         let (keys, next) =

@@ -94,7 +94,8 @@ impl SignatureOptions {
 
     /// Builds an item with the options that apply to the key. Vault ignores the others.
     fn item(self, named: &NamedKey, item: &Fields<'_>) -> Result<SignItem, VaultError> {
-        let (input, context) = (item.bytes("input")?, named.derivation_context(item)?);
+        let input = item.bytes("input")?;
+        let context = named.derivation_context(item)?;
         let mut signed = SignItem {
             what: Signable::Message(Vec::new()),
             scheme: None,

@@ -29,7 +29,8 @@ pub(crate) async fn hash(call: &Call<'_>) -> HandlerResult {
     if !call.fields.has("input") {
         return Err(VaultError::invalid("input missing"));
     }
-    let (message, encode) = (call.fields.bytes("input")?, format(call, "hex")?);
+    let message = call.fields.bytes("input")?;
+    let encode = format(call, "hex")?;
     let in_body = call.fields.optional_text("algorithm")?;
     let name = call.parameter(0).or(in_body.as_deref()).unwrap_or("sha2-256");
     let algorithm = hash_function(name).filter(|it| *it != HashFunction::Sha1);

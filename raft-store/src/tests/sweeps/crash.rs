@@ -237,9 +237,11 @@ fn seeding_a_replica_is_atomic_across_crashes() {
     let records: BTreeMap<Vec<u8>, Vec<u8>> =
         (0..600_u32).map(|n| ([&[5], &n.to_be_bytes()[..]].concat(), vec![7; 300])).collect();
     let changes = [(vec![6], Some(vec![8]))].into();
-    let (hour, at) = (Duration::from_hours(1), (9, 1_000));
+    let hour = Duration::from_hours(1);
+    let at = (9, 1_000);
     let mut expected = None;
-    let (mut crash, mut complete) = (0, 0);
+    let mut crash = 0;
+    let mut complete = 0;
     loop {
         let root = scratch();
         let disk = SimulatedDisk::new(root.path());
@@ -391,7 +393,8 @@ fn skipped_sync_is_detected() {
     let runtime = runtime.expect("a runtime");
     let reference = runtime.block_on(ReferenceRun::make());
     for (skipped, expected) in SKIPPED_SYNCS {
-        let (mut points, mut actual) = (0, None);
+        let mut points = 0;
+        let mut actual = None;
         'search: for seed in 0..8 {
             for crash in (seed..).step_by(11) {
                 let root = scratch();

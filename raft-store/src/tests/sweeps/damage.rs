@@ -108,7 +108,8 @@ async fn run_shard(cluster: u64, clusters: u64, stride: u64, done: &AtomicU64) -
 
 #[test]
 fn corruption_is_repaired_or_rejected() {
-    let (stride, clusters) = (size("SWEEP_STRIDE", 30), size("SWEEP_HOUSES", 2));
+    let stride = size("SWEEP_STRIDE", 30);
+    let clusters = size("SWEEP_HOUSES", 2);
     let done = AtomicU64::new(0);
     let results: CaseResults = std::thread::scope(|scope| {
         let shards = (0..clusters).map(|cluster| {

@@ -116,7 +116,9 @@ impl ConnectionPool {
         entries.entries.insert((to, channel), entry);
         drop(entries);
 
-        let (pool, local, address) = (self.clone(), Arc::clone(local), address.to_owned());
+        let pool = self.clone();
+        let local = Arc::clone(local);
+        let address = address.to_owned();
         tokio::spawn(async move {
             let dialed = dial(&local, &address, channel, ExpectedKey::Member(to)).await;
             let start = |dialed: DialedConnection| {

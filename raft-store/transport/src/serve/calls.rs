@@ -86,8 +86,8 @@ impl CallHandler<'_> {
                 (FrameKind::Request, Some(caller)) => {
                     last = frame.id;
                     if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
-                        let (service, session) =
-                            (Arc::clone(self.service), Arc::clone(&self.session));
+                        let service = Arc::clone(self.service);
+                        let session = Arc::clone(&self.session);
                         let replies = replies.clone();
                         let call = async move {
                             let channel = session.channel;

@@ -98,8 +98,8 @@ async fn non_member_may_only_join() {
 
     let large = connection.call(vec![0; 2 << 20].into(), deadline).await;
     assert!(matches!(large, Err(CallError::NotSent(NotSent::TooLarge { .. }))), "{large:?}");
-    let (first, connection) =
-        (connection, client.connect_for_join(&pair.server.address, deadline).await.unwrap());
+    let first = connection;
+    let connection = client.connect_for_join(&pair.server.address, deadline).await.unwrap();
     assert!(
         first.call("who".into(), deadline).await.is_err(),
         "the older non-member connection must be evicted"

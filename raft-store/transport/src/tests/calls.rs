@@ -34,7 +34,8 @@ async fn client_detects_a_killed_server_and_reconnects() {
     );
 
     let address = pair.server.address.clone();
-    let (identity, options) = (&pair.identities[1], Options::default());
+    let identity = &pair.identities[1];
+    let options = Options::default();
     pair.server = TestServer::start_at(&address, identity, &pair.roster, options).await;
     let reconnected = async {
         while let Err(error) = pair.call(Channel::Raft, "hello").await {

@@ -63,7 +63,8 @@ impl Roster for DelegateRoster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delegate_key_is_accepted_only_if_known() {
-    let (client, server) = (RemovableIdentity::new(), RemovableIdentity::new());
+    let client = RemovableIdentity::new();
+    let server = RemovableIdentity::new();
     let members = || FixedRoster::new([(CLIENT, &client.key), (SERVER, &server.key)]);
     let delegates = || {
         vec![(CLIENT, client.delegate.spki().to_vec()), (SERVER, server.delegate.spki().to_vec())]
@@ -77,7 +78,8 @@ async fn delegate_key_is_accepted_only_if_known() {
             let serving = TestServer::start(&server, &roster(), Options::default()).await;
             let calling =
                 Peers::new(Arc::new(client.clone()), Arc::new(roster()), Options::default());
-            let (deadline, who) = (Instant::now() + TEST_TIMEOUT, "who".into());
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            let who = "who".into();
             let calling = calling.unwrap();
             let response =
                 calling.call(SERVER, &serving.address, Channel::Raft, who, deadline).await;

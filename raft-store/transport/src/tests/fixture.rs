@@ -136,7 +136,9 @@ impl TestServer {
         });
         let stop = CancellationToken::new();
         let serving = {
-            let (peers, service, stop) = (peers.clone(), Arc::clone(&service), stop.clone());
+            let peers = peers.clone();
+            let service = Arc::clone(&service);
+            let stop = stop.clone();
             runtime.spawn(async move { peers.serve(listener, service, stop).await })
         };
         Self { peers, address, service, uploads, stop, serving, runtime: Some(runtime) }
@@ -233,7 +235,8 @@ impl TestPair {
         channel: Channel,
         request: &'static str,
     ) -> JoinHandle<Result<Bytes, CallError>> {
-        let (client, address) = (self.client.clone(), self.server.address.clone());
+        let client = self.client.clone();
+        let address = self.server.address.clone();
         let deadline = Instant::now() + TEST_TIMEOUT;
         tokio::spawn(async move {
             client.call(SERVER, &address, channel, request.into(), deadline).await

@@ -55,7 +55,8 @@ async fn frames_match_the_golden_file() {
         suite.bytes(&format!("alpn.{name}"), channel.protocol().as_bytes());
     }
     for (name, kind) in FRAME_KINDS {
-        let (id, payload) = (0x0102_0304_0506_0708, b"payload".as_slice());
+        let id = 0x0102_0304_0506_0708;
+        let payload = b"payload".as_slice();
         let mut bytes = Vec::new();
         let mut writer = FrameWriter::new(&mut bytes);
         writer.write_frame(id, kind, payload).await.unwrap();

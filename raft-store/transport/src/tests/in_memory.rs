@@ -18,9 +18,11 @@ const ADDRESS: &str = "server";
 
 /// Serves calls at `ADDRESS` until the test ends.
 fn serve(network: &MemoryNetwork, server: Peers) -> Arc<ScriptedService> {
-    let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
+    let calls = AtomicUsize::new(0);
+    let gate = Semaphore::new(0);
     let service = Arc::new(ScriptedService { calls, gate, uploads: mpsc::unbounded_channel().0 });
-    let (listener, served) = (network.listen(ADDRESS), service.clone());
+    let listener = network.listen(ADDRESS);
+    let served = service.clone();
     tokio::spawn(async move { server.serve(listener, served, CancellationToken::new()).await });
     service
 }
@@ -68,7 +70,8 @@ async fn requests_and_responses_are_batched() {
         .map(|it| network.peers(Arc::new(it), roster.clone(), Options::default()).unwrap());
     let service = serve(&network, server);
     let call = move |request: &'static str| {
-        let (client, deadline) = (client.clone(), Instant::now() + TEST_TIMEOUT);
+        let client = client.clone();
+        let deadline = Instant::now() + TEST_TIMEOUT;
         async move { client.call(SERVER, ADDRESS, Channel::Forward, request.into(), deadline).await }
     };
     call("who").await.unwrap();

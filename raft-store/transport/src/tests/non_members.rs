@@ -37,8 +37,8 @@ async fn idle_connections_do_not_block_members() {
 async fn non_member_connection_expires_even_if_active() {
     let non_member_lifetime = Duration::from_millis(300);
     let pair = pair(Options { non_member_lifetime, ..Options::default() }).await;
-    let (non_member, started_at) =
-        (endpoint_without_members(Arc::new(SoftwareIdentity::generate())), Instant::now());
+    let non_member = endpoint_without_members(Arc::new(SoftwareIdentity::generate()));
+    let started_at = Instant::now();
     let server =
         non_member.connect_for_join(&pair.server.address, started_at + TEST_TIMEOUT).await.unwrap();
     while server.call("who".into(), started_at + TEST_TIMEOUT).await.is_ok() {}
@@ -95,12 +95,11 @@ async fn non_members_get_one_signature_at_a_time() {
         Arc::new(SlowHsm { key: SoftwareIdentity::generate(), active: 0.into(), peak: 0.into() });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let (server, service) = (endpoint_without_members(slot.clone()), slot.clone());
+    let server = endpoint_without_members(slot.clone());
+    let service = slot.clone();
     tokio::spawn(async move { server.serve(listener, service, CancellationToken::new()).await });
-    let (non_member, deadline) = (
-        endpoint_without_members(Arc::new(SoftwareIdentity::generate())),
-        Instant::now() + TEST_TIMEOUT,
-    );
+    let non_member = endpoint_without_members(Arc::new(SoftwareIdentity::generate()));
+    let deadline = Instant::now() + TEST_TIMEOUT;
     for connected in
         join_all((0..12).map(|_| non_member.connect_for_join(&address, deadline))).await
     {

@@ -18,7 +18,8 @@ async fn round_trips_on_one_connection() {
         pair.call(Channel::Raft, request.clone()).await.unwrap();
         let start = Instant::now();
         let calling = (0..callers).map(|_| {
-            let (client, address) = (pair.client.clone(), pair.server.address.clone());
+            let client = pair.client.clone();
+            let address = pair.server.address.clone();
             let request = request.clone();
             tokio::spawn(async move {
                 for _ in 0..ROUNDS {

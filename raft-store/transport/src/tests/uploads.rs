@@ -25,7 +25,8 @@ async fn upload_applies_backpressure() {
         })
     };
     let upload = {
-        let (client, address) = (pair.client.clone(), pair.server.address.clone());
+        let client = pair.client.clone();
+        let address = pair.server.address.clone();
         tokio::spawn(async move {
             client.send(SERVER, &address, "".into(), chunks, UPLOAD_TIMEOUTS).await
         })

@@ -79,7 +79,8 @@ fn corruption_of_a_closed_log_is_detected_or_harmless() {
     let whole = LogModel::of(&log);
     log.close().unwrap();
     assert!(disk.paths().len() >= 5, "{:?}", disk.paths());
-    let (mut rejected, mut intact) = (0, 0);
+    let mut rejected = 0;
+    let mut intact = 0;
     damage(&disk, |image, description, path| {
         let segment = path.to_str().unwrap().contains("segment");
         match try_open(image, description) {

@@ -96,9 +96,11 @@ fn tail_marker_is_updated_when_idle() {
 
 #[test]
 fn tail_marker_is_delayed_after_a_large_batch() {
-    let (disk, idle) = (FaultFiles::new(), Duration::from_millis(20));
+    let disk = FaultFiles::new();
+    let idle = Duration::from_millis(20);
     let options = Options { segment_bytes: 64 << 10, ..options(&disk, idle) };
-    let (log, started_at) = (Log::create(&dir(), options).unwrap(), Instant::now());
+    let log = Log::create(&dir(), options).unwrap();
+    let started_at = Instant::now();
     write_and_wait(&log, Change::Append(vec![entry(1, 1, 4096)]));
     while !marker_covers(&disk, 1) {
         std::thread::yield_now();

@@ -20,7 +20,8 @@ impl AccessService {
         key: Option<&KeyName>,
     ) -> Result<ReadResponse<messages::Permissions>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (namespace, principal) = (&authz.request().namespace, &authz.caller().principal);
+            let namespace = &authz.request().namespace;
+            let principal = &authz.caller().principal;
             let allowed = |target: RequestTarget, scope: Scope| {
                 let rights = Right::ALL
                     .iter()

@@ -69,7 +69,8 @@ impl AccessService {
         });
         let calls =
             fetch_records(permit, (Time(params.since.map_or(0, |it| it.0)), last as usize)).await?;
-        let (mut test, mut calls) = (PolicyTest::default(), calls.iter());
+        let mut test = PolicyTest::default();
+        let mut calls = calls.iter();
         while calls.len() > 0 {
             check_deadline(request)?;
             self.requests.read_authenticated_locally(request, |authz| {
@@ -190,11 +191,13 @@ fn verdicts(
     else {
         return Ok(None);
     };
-    let (groups, mfa) = (last_groups(authz, &principal)?, call.details.contains_key("mfa"));
+    let groups = last_groups(authz, &principal)?;
+    let mfa = call.details.contains_key("mfa");
     let Some(caller) = authz.simulate_caller(&principal, &groups, None, mfa)? else {
         return Ok(None);
     };
-    let (key, namespace) = (call.keys.first(), Namespace::new(&call.namespace).ok());
+    let key = call.keys.first();
+    let namespace = Namespace::new(&call.namespace).ok();
     let target =
         match (key.map(|key| KeyName::new(key.name.clone().unwrap_or_default())), &namespace) {
             (Some(Ok(name)), Some(_)) => RequestTarget::Key(name),

@@ -220,8 +220,8 @@ impl<'a> SubjectSearch<'a> {
         } else {
             None
         };
-        let (mut is_certain, mut admin_level) =
-            (caller.as_ref().is_none_or(|it| it.parent.is_none()), None);
+        let mut is_certain = caller.as_ref().is_none_or(|it| it.parent.is_none());
+        let mut admin_level = None;
         let (by, scope, role, text) = match source {
             GrantSource::Binding(it) => {
                 admin_level = (it.role == TokenRole::Admin && self.call.right.is_access_control())
@@ -264,7 +264,9 @@ impl<'a> SubjectSearch<'a> {
             Grantee::All(Some(PrincipalKind::User)) => "user:*".to_owned(),
             Grantee::All(Some(PrincipalKind::Service)) => "service:*".to_owned(),
         };
-        let (via, scope, conditional) = (via.to_owned(), scope.to_string(), !is_certain);
+        let via = via.to_owned();
+        let scope = scope.to_string();
+        let conditional = !is_certain;
         self.subjects.push(PermittedSubject { subject, via, by, scope, role, conditional, text });
         Ok(())
     }
@@ -317,8 +319,8 @@ impl<'a> SubjectSearch<'a> {
         let HypotheticalRequest { resource, right, context, supplied_attributes: known, .. } =
             self.call;
         let known = if caller.is_some() { *known | AttributeSet::PRINCIPAL } else { *known };
-        let (method, mfa) =
-            (self.authentication.0.unwrap_or(AuthMethod::Jwt), self.authentication.1);
+        let method = self.authentication.0.unwrap_or(AuthMethod::Jwt);
+        let mfa = self.authentication.1;
         let placeholder = policy::Caller::new(
             PrincipalKind::User,
             String::new(),

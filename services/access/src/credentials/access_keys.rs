@@ -75,8 +75,8 @@ impl AccessService {
         generate: impl FnOnce(TokenId, KekEpoch) -> F,
     ) -> Result<ChangeResponse<CreatedAccessKey>, Error> {
         let environment = self.local.environment();
-        let (id, machine) =
-            (TokenId(environment.random_id()?), model_types::MachineId(environment.random_id()?));
+        let id = TokenId(environment.random_id()?);
+        let machine = model_types::MachineId(environment.random_id()?);
         let read = |authz: &AuthorizationContext<'_>| {
             // A policy that forbids a caller to create credentials must cover access keys too.
             authz.require(Right::CreateToken, &authz.resource().scope, authz.policy_context())?;
@@ -125,7 +125,8 @@ impl AccessService {
             .map(|it| Zeroizing::new(hex::encode(it)));
         let session_digest =
             session_token.as_ref().map(|it| crate::grants::digest(&[it.as_bytes()]));
-        let (namespace, name) = (request.namespace.clone(), new.name.clone());
+        let namespace = request.namespace.clone();
+        let name = new.name.clone();
         let key = CreateAccessKey {
             id,
             namespace,
@@ -245,8 +246,8 @@ impl AccessService {
         id: &str,
     ) -> Result<ChangeResponse<()>, Error> {
         let decide = |authz: &AuthorizationContext<'_>| {
-            let (namespace, missing) =
-                (authz.request().namespace.clone(), || Error::NotFound("the access key".into()));
+            let namespace = authz.request().namespace.clone();
+            let missing = || Error::NotFound("the access key".into());
             let handle = TokenId::parse(id)
                 .map(Into::into)
                 .or(AccessKeyHandle::parse(id))
@@ -295,7 +296,8 @@ fn xks_scope(authz: &AuthorizationContext<'_>, options: &XksOptions) -> Result<X
             format!("`keys` must have 1 to {XKS_KEYS_MAX} keys: leave it out to allow all");
         return Err(Error::invalid_field("keys", message));
     }
-    let (records, namespace) = (authz.untracked(), &authz.request().namespace);
+    let records = authz.untracked();
+    let namespace = &authz.request().namespace;
     let resolve = |text: &String| {
         let id = KeyId::parse(text.strip_prefix("id:").unwrap_or(text));
         let by_id = id.map(|id| view::key_by_id(&records, id)).transpose()?.flatten();

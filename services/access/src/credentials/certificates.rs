@@ -80,8 +80,10 @@ impl AccessService {
             CertificateKey::from_pem(&certificate).map_err(|error| {
                 Error::invalid_field("certificate", format!("`certificate` {error}"))
             })?;
-        let (principal, fingerprint) = (holder.principal().to_string(), key_fingerprint(&spki));
-        let (namespace, name) = (request.namespace.clone(), new.name.clone());
+        let principal = holder.principal().to_string();
+        let fingerprint = key_fingerprint(&spki);
+        let namespace = request.namespace.clone();
+        let name = new.name.clone();
         let change = RegisterCertificate {
             id,
             namespace,

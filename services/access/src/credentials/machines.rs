@@ -115,7 +115,8 @@ impl AccessService {
         let can_wait = !request.dry_run && self.local.state_format()? >= model::APPROVAL_FORMAT;
         let mut needs_second_admin = false;
         let decide = |authz: &AuthorizationContext<'_>| {
-            let (machine, escalation) = (find_machine(authz, name)?, EscalationCheck::new(authz)?);
+            let machine = find_machine(authz, name)?;
+            let escalation = EscalationCheck::new(authz)?;
             match escalation.check_secret(machine.id) {
                 Err(Error::AboveCeiling(_)) if can_wait => needs_second_admin = true,
                 checked => checked?,

@@ -58,8 +58,8 @@ impl AccessService {
         });
         let signers = OperatorConsent::check(Some(consent), &[wanted], &trust_root, cluster, now)?;
         let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
-        let (action, signed) =
-            (Action::RecoverAccess, (&signers, request.origin.reason.as_deref()));
+        let action = Action::RecoverAccess;
+        let signed = (&signers, request.origin.reason.as_deref());
         if let Some(name) = name {
             let name = Name::new(name.as_str()).map_err(|reason| {
                 validate::invalid(format!("the administrator's name {reason}"))

@@ -62,7 +62,8 @@ impl AccessService {
         result?.try_map(|Token { name: principal, expires_at, .. }| {
             let end =
                 expires_at.ok_or_else(|| Error::Internal("the session does not expire".into()))?;
-            let (id, expires_at) = (id.to_string(), render::time(end));
+            let id = id.to_string();
+            let expires_at = render::time(end);
             Ok((
                 messages::Session { id, token: None, sealed: None, expires_at, groups, principal },
                 text,
@@ -126,7 +127,8 @@ fn new_session(
     (id, digest): (TokenId, [u8; 32]),
 ) -> Result<IssueToken, Error> {
     let Caller { principal, subject, verified, .. } = &**authz.caller();
-    let (method, mfa) = (subject.method(), subject.mfa());
+    let method = subject.method();
+    let mfa = subject.mfa();
     let mut session = Session {
         principal: principal.clone(),
         groups: Vec::new(),

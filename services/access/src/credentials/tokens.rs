@@ -72,8 +72,8 @@ impl AccessService {
         page: &Page,
     ) -> Result<ListPage<messages::Token>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (list, after) =
-                ((&authz.request().namespace, kind == TokenKind::Session), page.after.as_deref());
+            let list = (&authz.request().namespace, kind == TokenKind::Session);
+            let after = page.after.as_deref();
             let mut tokens = Vec::new();
             if view::access(authz)?.is_some() {
                 for id in view::token_ids(authz, list, after, page.size + 1)? {
@@ -85,8 +85,8 @@ impl AccessService {
                 tokens.sort_by_cached_key(Token::sort_key);
             }
             let (tokens, next) = paginate(tokens, page, Token::sort_key);
-            let (can_list_all, mut listed) =
-                (authz.is_allowed(Right::ListTokens, &Scope::Cluster)?, Vec::new());
+            let can_list_all = authz.is_allowed(Right::ListTokens, &Scope::Cluster)?;
+            let mut listed = Vec::new();
             // Sign-in links are stored as sessions, but are not sessions yet.
             for token in tokens.iter().filter(|it| kind == TokenKind::Token || it.name != LINK_NAME)
             {
@@ -200,7 +200,8 @@ impl AccessService {
         let tokens = self.requests.read::<ReadAccess, _>(request, |view| {
             let member = view::member(view, node)?
                 .ok_or_else(|| Error::not_found(EntityKind::Node, format!("node {node}")))?;
-            let (mut tokens, mut page) = (Vec::new(), view::tokens_after(view, None)?);
+            let mut tokens = Vec::new();
+            let mut page = view::tokens_after(view, None)?;
             while let Some(last) = page.last().map(|token| token.id) {
                 for token in &page {
                     // Allow one second of slack, because a token's last use is only recorded to the
@@ -225,7 +226,8 @@ fn build_token(
     new: &messages::CreateToken,
     is_confined: bool,
 ) -> Result<IssueToken, Error> {
-    let (name, namespace) = (new.name.clone(), request.namespace.clone());
+    let name = new.name.clone();
+    let namespace = request.namespace.clone();
     validate::credential_name(&name)?;
     let ttl = new.ttl.map(|ttl| Span(ttl.0));
     if ttl == Some(Span(0)) {
@@ -264,7 +266,8 @@ fn build_child(
     mut token: IssueToken,
 ) -> Result<IssueToken, Error> {
     require_access_control(authz)?;
-    let (caller, escalation) = (authz.caller(), EscalationCheck::new(authz)?);
+    let caller = authz.caller();
+    let escalation = EscalationCheck::new(authz)?;
     let (parent, parent_details) = caller
         .token
         .as_ref()
@@ -369,7 +372,8 @@ pub(super) fn render_token(
     token: &Token,
     can_list_all: bool,
 ) -> Result<messages::Token, Error> {
-    let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
+    let details = view::token_details(records, token.id)?;
+    let own = Principal::Token(token.id);
     let mut bindings = view::bindings_of(records, &RoleHolder::Principal(own.clone()))?;
     let token_namespace = details.as_ref().map(|it| &it.namespace);
     bindings.retain(|it| {

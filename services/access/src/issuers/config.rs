@@ -79,11 +79,12 @@ pub(super) fn from_request(
 /// Rejects fields that have no effect for this issuer, because the admin might rely on them for
 /// security.
 fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
-    let (subject, groups) =
-        (it.subject.clone().unwrap_or_default(), it.groups.clone().unwrap_or_default());
-    let (certificates, jwts) =
-        (it.kind == IssuerKind::Certificate, it.kind != IssuerKind::Certificate);
-    let (reads_claims, fetches) = (jwts && !it.review, jwts && !it.review && it.keys.is_none());
+    let subject = it.subject.clone().unwrap_or_default();
+    let groups = it.groups.clone().unwrap_or_default();
+    let certificates = it.kind == IssuerKind::Certificate;
+    let jwts = it.kind != IssuerKind::Certificate;
+    let reads_claims = jwts && !it.review;
+    let fetches = jwts && !it.review && it.keys.is_none();
     let is_email = subject.claim.as_deref().is_some_and(JwtRules::is_email_claim);
     let fields = [
         ("url", it.url.is_some(), jwts),
@@ -127,8 +128,8 @@ fn jwt_issuer(params: &PutIssuer) -> Result<JwtIssuer, Error> {
              would be accepted",
         ));
     }
-    let (mfa, subject) =
-        (params.mfa.clone().unwrap_or_default(), params.subject.clone().unwrap_or_default());
+    let mfa = params.mfa.clone().unwrap_or_default();
+    let subject = params.subject.clone().unwrap_or_default();
     let groups_claim = params.groups.as_ref().and_then(|it| it.claim.as_deref());
     let algorithms =
         if params.algorithms.is_empty() { JwtAlgorithm::ALL } else { &params.algorithms };
@@ -213,7 +214,8 @@ pub(super) fn inline_keys(
             format!("`keys` must have at most {ISSUER_KEYS_MAX} entries"),
         ));
     }
-    let (mut keys, mut skipped) = (BTreeSet::new(), Vec::new());
+    let mut keys = BTreeSet::new();
+    let mut skipped = Vec::new();
     for (at, jwk) in jwks.iter().enumerate() {
         match identity::read_key(jwk, &issuer.rules.algorithms) {
             Ok(key) => drop(keys.insert(key)),

@@ -69,7 +69,8 @@ impl AccessService {
         guard.for_unknown_key = Some(Instant::now());
         // Fetch in a separate task, so that a client that disconnects cannot cancel this minute's
         // only fetch.
-        let (access, issuer) = (self.clone(), issuer.clone());
+        let access = self.clone();
+        let issuer = issuer.clone();
         tokio::spawn(async move { access.refresh_keys(&issuer, &guard).await })
             .await
             .unwrap_or(false)

@@ -98,8 +98,8 @@ impl AccessService {
         config: &IssuerConfig,
         token: &str,
     ) -> Result<Credential, ReviewError> {
-        let (jwt, jwt_issuer) =
-            (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(CredentialError::Issuer)?);
+        let jwt = Jwt::parse(token.as_bytes())?;
+        let jwt_issuer = config.jwts().ok_or(CredentialError::Issuer)?;
         let (url, reviewer) = match self.local_kubernetes(issuer.kind, jwt_issuer).await? {
             // Compare the JWT's `iss` claim with the configured issuer. The local Kubernetes API
             // server accepts any token that it issued, and does not know which issuer the login

@@ -92,7 +92,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_address_cannot_take_all_permits() {
-        let (reviews, now) = (ReviewLimiter::default(), Instant::now());
+        let reviews = ReviewLimiter::default();
+        let now = Instant::now();
         let address = |number: u8| Some(IpAddr::from([10, 0, 0, number]));
         let mut permits = Vec::new();
         while let Some(permit) = reviews.acquire_for(address(0), now).await {

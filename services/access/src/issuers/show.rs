@@ -15,7 +15,8 @@ pub(super) fn show(
     fetched: JwksFetchStatus,
     review_failure: Option<String>,
 ) -> messages::Issuer {
-    let (jwts, fetching) = (config.jwts(), config.fetching());
+    let jwts = config.jwts();
+    let fetching = config.fetching();
     let rules = jwts.map(|it| &it.rules);
     let certificates =
         if let CredentialRules::Certificates(it) = &config.vouches { Some(it) } else { None };

@@ -58,7 +58,8 @@ impl TranslatedPolicy {
         let invalid = |error: InvalidKeyPolicy| Error::invalid_field("policy", error.to_string());
         let document = Document::parse(&self.document, kind, None).map_err(invalid)?;
         let loading = tokio::task::spawn_blocking({
-            let (scope, text) = (scope.clone(), self.document.clone());
+            let scope = scope.clone();
+            let text = self.document.clone();
             move || KeyPolicy::load(&scope, &text, kind)
         });
         loading.await.map_err(|error| Error::Internal(error.to_string()))?.map_err(invalid)?;

@@ -56,7 +56,8 @@ fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
 fn a_binding_needs_an_existing_subject_and_a_role_that_fits_the_scope() {
     let node = TestNode::start();
     let root = node.root().create_namespace("a");
-    let (token, revoked) = (root.create_token(&[]).unwrap(), root.create_token(&[]).unwrap());
+    let token = root.create_token(&[]).unwrap();
+    let revoked = root.create_token(&[]).unwrap();
     root.revoke_token(&revoked).unwrap();
     node.root().create_machine("elsewhere").unwrap();
     for (subject, role, message) in [
@@ -96,9 +97,11 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
     all.sort();
     let ann = Some("user:corp/ann");
     for (subject, role) in [(None, None), (ann, None), (None, Some(User)), (ann, Some(User))] {
-        let (mut listed, mut page) = (Vec::new(), first_page(2));
+        let mut listed = Vec::new();
+        let mut page = first_page(2);
         loop {
-            let (target, subject) = (RequestTarget::Namespace, subject.map(String::from));
+            let target = RequestTarget::Namespace;
+            let subject = subject.map(String::from);
             let (bindings, after) = root
                 .send(&requests::ListBindings { place: target, subject, role, page })
                 .unwrap()
@@ -119,8 +122,10 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
 #[test]
 fn revoking_a_principal_rejects_earlier_jwts_and_keeps_its_bindings() {
     let node = TestNode::start();
-    let (issuer, root) = (TestIssuer::register(&node), node.root().namespace_with_key("default"));
-    let (ann, bob) = (issuer.user("ann", json!({})), issuer.user("bob", json!({})));
+    let issuer = TestIssuer::register(&node);
+    let root = node.root().namespace_with_key("default");
+    let ann = issuer.user("ann", json!({}));
+    let bob = issuer.user("bob", json!({}));
     root.bind(RequestTarget::Namespace, &ann.principal, User).unwrap();
     ann.encrypt("k").unwrap();
 

@@ -356,7 +356,8 @@ fn no_sequence_of_grants_among_own_tokens_adds_a_role() {
             tokens.push(tokens.last().unwrap().create_token(roles).unwrap());
         }
         for _ in 0..30 {
-            let (caller, role) = (random.pick(&tokens).clone(), *random.pick(&ROLES));
+            let caller = random.pick(&tokens).clone();
+            let role = *random.pick(&ROLES);
             let result = match random.below(3) {
                 0 => caller.create_token(&[role]).map(|token| tokens.push(token)),
                 1 => caller.create_child(&[role]).map(|token| tokens.push(token)),

@@ -49,7 +49,8 @@ fn a_check_names_the_cause_of_a_rejection() {
         assert_rejected(&node, &issuer.jwt("ann", claims), expected);
     }
 
-    let (ann, bob) = (issuer.jwt("ann", json!({})), issuer.jwt("bob", json!({})));
+    let ann = issuer.jwt("ann", json!({}));
+    let bob = issuer.jwt("bob", json!({}));
     assert_eq!(check(&node, &ann).principal.unwrap(), "user:corp/ann");
     node.advance(Span(2_000));
     node.root()
@@ -78,7 +79,8 @@ fn groups_can_be_required_and_filtered() {
     let issuer = TestIssuer::register(&node);
     let groups: Vec<_> =
         (0..200).map(|number| format!("{number:036}")).chain(["kms-a".into()]).collect();
-    let (none, many) = (issuer.jwt("ann", json!({})), issuer.jwt("ann", json!({"groups": groups})));
+    let none = issuer.jwt("ann", json!({}));
+    let many = issuer.jwt("ann", json!({"groups": groups}));
     assert!(check(&node, &none).warnings[0].contains("no claim `groups`"));
     assert_eq!(check(&node, &many).groups.len(), 201);
     let too_many: Vec<_> = (0..1_025).map(|number| number.to_string()).collect();
@@ -117,7 +119,9 @@ fn a_new_issuer_requires_verified_addresses_unless_it_opts_out() {
 fn keys_for_other_purposes_are_skipped_with_a_warning() {
     let node = TestNode::start();
     let issuer = TestIssuer::register(&node);
-    let (mut encryption, mut spiffe, mut private) = (issuer.jwk(), issuer.jwk(), issuer.jwk());
+    let mut encryption = issuer.jwk();
+    let mut spiffe = issuer.jwk();
+    let mut private = issuer.jwk();
     (encryption["use"], spiffe["use"], private["d"]) =
         ("enc".into(), "jwt-svid".into(), "AA".into());
     let put = issuer.put(&json!({"keys": [encryption, spiffe]})).unwrap();
@@ -150,7 +154,8 @@ fn settings_that_cannot_match_cause_a_warning() {
 #[test]
 fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
     let node = TestNode::start_with(Options { format: 4, ..Options::default() });
-    let (issuer, by_email) = (TestIssuer::register(&node), json!({"subject": {"claim": "email"}}));
+    let issuer = TestIssuer::register(&node);
+    let by_email = json!({"subject": {"claim": "email"}});
     let before = issuer.put(&by_email).unwrap();
     assert!(before.warnings[0].contains("has not verified"));
     issuer

@@ -21,7 +21,8 @@ fn log_in_with<'n>(
     machine: Option<&str>,
     ttl: Option<Span>,
 ) -> Result<Caller<'n>, Error> {
-    let (text, of) = (secret.to_owned().into(), machine.map(String::from));
+    let text = secret.to_owned().into();
+    let of = machine.map(String::from);
     let login =
         LoginRequest { method: values::LoginMethod::Machine, text, of, ttl, is_renewable: false };
     let (session, token) = caller.send(&requests::Login { shown: login, recipient: None })?.value;

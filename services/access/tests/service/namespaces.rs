@@ -176,7 +176,8 @@ fn rate_quotas_limit_operations_and_changes_but_not_revocations() {
 fn a_frozen_namespace_allows_revocations_but_no_operations_or_other_changes() {
     let node = TestNode::start();
     let [root, other] = ["a", "b"].map(|name| node.root().namespace_with_key(name));
-    let (tenant, roleless) = (root.create_token(&TENANT).unwrap(), root.create_token(&[]).unwrap());
+    let tenant = root.create_token(&TENANT).unwrap();
+    let roleless = root.create_token(&[]).unwrap();
     let ciphertext = tenant.encrypt("k").unwrap().bytes;
 
     assert_eq!(

@@ -117,7 +117,8 @@ fn a_condition_on_associated_data_is_evaluated_for_each_item_of_a_batch() {
 #[test]
 fn conditions_see_the_source_and_the_authentication_method() {
     let node = TestNode::start();
-    let (issuer, root) = (TestIssuer::register(&node), node.root().namespace_with_key("default"));
+    let issuer = TestIssuer::register(&node);
+    let root = node.root().namespace_with_key("default");
     let ann = issuer.user("ann", json!({}));
     let login = LoginRequest {
         method: values::LoginMethod::Jwt,
@@ -460,7 +461,8 @@ fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
 #[test]
 fn warnings_follow_the_settings_of_the_issuer() {
     let node = TestNode::start();
-    let (issuer, root) = (TestIssuer::register(&node), node.root());
+    let issuer = TestIssuer::register(&node);
+    let root = node.root();
     let text = forbid("group:corp/ops", "any_sign").replace(';', "unless { context.mfa };");
     for (settings, expected) in [
         (json!({"options": {"require_groups": true}}), None),

@@ -144,7 +144,8 @@ fn revocation_ends_exactly_the_token_and_its_descendants() {
             let valid: Vec<_> = (0..tokens.len()).filter(|it| tokens[*it].is_valid).collect();
             // Never revoke the first token, so that at least one valid caller remains.
             let Some(targets) = valid.get(1..).filter(|it| !it.is_empty()) else { break };
-            let (caller, target) = (*random.pick(&valid), *random.pick(targets));
+            let caller = *random.pick(&valid);
+            let target = *random.pick(targets);
             let is_allowed = tokens[target].path.contains(&caller);
             let result = tokens[caller].holder.revoke_token(&tokens[target].holder);
             result.assert_code(if is_allowed { "ok" } else { "forbidden" });
@@ -181,7 +182,8 @@ fn pages_list_each_token_of_the_namespace_once() {
         (0..6).map(|_| root.create_token(&[]).unwrap().id().to_owned()).collect();
     created.sort();
     for size in [1, 3, 4, 6, 7] {
-        let (mut listed, mut page) = (Vec::new(), first_page(size));
+        let mut listed = Vec::new();
+        let mut page = first_page(size);
         loop {
             let request = requests::ListTokens { kind: values::TokenKind::Token, page };
             let (tokens, after) = root.send(&request).unwrap().value;

@@ -30,7 +30,9 @@ pub(super) fn collect(
         namespaces.into_iter().map(|it| it.name).chain([Namespace::default()]).collect();
     let scopes: Vec<_> =
         [Scope::Cluster].into_iter().chain(namespaces.into_iter().map(Scope::Namespace)).collect();
-    let (mut bindings, mut rules, mut policies) = (Vec::new(), Vec::new(), Vec::new());
+    let mut bindings = Vec::new();
+    let mut rules = Vec::new();
+    let mut policies = Vec::new();
     for scope in &scopes {
         rules.extend(
             service

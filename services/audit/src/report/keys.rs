@@ -22,7 +22,8 @@ pub(super) fn collect(
     now: Time,
     output: &ReportOutput,
 ) -> Result<Inventory, Error> {
-    let (mut inventory, mut last) = (Inventory::default(), None);
+    let mut inventory = Inventory::default();
+    let mut last = None;
     loop {
         output.progress("keys", inventory.keys.len() as u64, 0)?;
         last = service.read(|view| {

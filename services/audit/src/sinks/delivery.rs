@@ -91,7 +91,8 @@ impl SinkDelivery {
     /// Delivers one batch, and returns whether more records are waiting.
     async fn deliver_batch(&mut self) -> Result<bool, DeliveryError> {
         let (log, head) = self.service.log()?;
-        let (first, size) = (self.position, head.tree.size());
+        let first = self.position;
+        let size = head.tree.size();
         if first >= size {
             return Ok(false);
         }
@@ -128,7 +129,9 @@ impl SinkDelivery {
     }
 
     async fn read(&mut self, size: u64) -> Result<(Vec<SinkRecord>, u64), Error> {
-        let (first, filter, bytes_max) = (self.position, self.sink.filter.clone(), self.bytes_max);
+        let first = self.position;
+        let filter = self.sink.filter.clone();
+        let bytes_max = self.bytes_max;
         self.fetched.retain(|batch| batch.end() > first);
         if self.fetched.is_empty()
             && first < self.service.floor()
@@ -182,7 +185,9 @@ fn build_batch(
     filter: &SinkFilter,
     bytes_max: usize,
 ) -> Result<(Vec<SinkRecord>, u64), LeafError> {
-    let (mut records, mut bytes, mut end) = (Vec::new(), 0, first);
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    let mut end = first;
     for batch in batches {
         if batch.is_err() && end > first {
             break;

@@ -66,7 +66,8 @@ pub(super) fn apply_patch(
     let location =
         url.over(old.url).or(address.over(old.address)).or(path.over(old.path)).unwrap_or_default();
     check_length(supported[0], &location)?;
-    let (ca, tls) = (ca.over(old.ca), tls.over(old.tls).unwrap_or(false));
+    let ca = ca.over(old.ca);
+    let tls = tls.over(old.tls).unwrap_or(false);
     if ca.is_some() && !tls && !location.to_ascii_lowercase().starts_with("https:") {
         return Err(invalid("ca", "requires TLS, which this sink does not use"));
     }
@@ -79,10 +80,8 @@ pub(super) fn apply_patch(
             format_args!("must have at most {CA_MAX} bytes: give only the root certificate"),
         ));
     }
-    let (rotate_bytes, keep) = (
-        rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES_DEFAULT),
-        keep.over(old.keep).unwrap_or(ROTATED_FILES_DEFAULT),
-    );
+    let rotate_bytes = rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES_DEFAULT);
+    let keep = keep.over(old.keep).unwrap_or(ROTATED_FILES_DEFAULT);
     if kind != SinkKind::Syslog && !transport.framing.is_keep() {
         return Err(Error::invalid_field(
             "transport.framing",
@@ -203,7 +202,8 @@ pub(super) fn build_client(
     has_secret: bool,
     positioned: Revision,
 ) -> Result<SinkClient, DestinationError> {
-    let (proxy, certificate) = (node.proxy.as_ref(), node.client_certificate.as_ref());
+    let proxy = node.proxy.as_ref();
+    let certificate = node.client_certificate.as_ref();
     let parse = |url, ca: &Option<String>| {
         let url = Url::parse(url, ca.as_deref(), &node.hosts)?;
         let url = url.with_proxy(proxy).with_client_certificate(certificate);

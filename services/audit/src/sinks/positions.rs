@@ -32,14 +32,16 @@ impl AuditService {
     /// dropped.
     pub(crate) async fn run_sinks(&self, sink_positions: &SinkPositions) {
         SINKS_FAILING.set(0_u64);
-        let (mut workers, mut previous) = (WorkerSet::new(), Vec::<Sink>::new());
+        let mut workers = WorkerSet::new();
+        let mut previous = Vec::<Sink>::new();
         loop {
             let sinks = self.read(|view| view::sinks(view)).unwrap_or_default();
             let own = sinks.iter().filter_map(|sink| {
                 let position = sink
                     .position_of(self.sender(sink)?)
                     .max(sink_positions.position(sink).unwrap_or(0));
-                let (sink_positions, positioned) = (sink_positions.clone(), sink.positioned);
+                let sink_positions = sink_positions.clone();
+                let positioned = sink.positioned;
                 let moved =
                     move |position| lock(&sink_positions.0).extend([(positioned, position)]);
                 Some((sink.revision, deliver(self.clone(), sink.clone(), position, moved)))

@@ -51,7 +51,8 @@ fn a_checkpoint_is_signed_only_when_it_is_due_and_the_log_has_grown() {
 #[test]
 fn every_leaf_has_an_inclusion_proof_once_a_checkpoint_covers_it() {
     let fixture = Fixture::start();
-    let (node, reader) = (&fixture.node, fixture.reader());
+    let node = &fixture.node;
+    let reader = fixture.reader();
     fixture.grow_to(36);
     fixture.sign_checkpoint();
     let checkpoint = fixture.checkpoint();
@@ -68,7 +69,8 @@ fn every_leaf_has_an_inclusion_proof_once_a_checkpoint_covers_it() {
 #[test]
 fn all_checkpoints_are_consistent_and_signed_by_the_same_key() {
     let fixture = Fixture::start();
-    let (node, reader) = (&fixture.node, fixture.reader());
+    let node = &fixture.node;
+    let reader = fixture.reader();
     // Sign checkpoints at log sizes just before, at and just after segment boundaries.
     let checkpoints = [7, 8, 9, 15, 16, 21, 32, 33].map(|size| {
         fixture.grow_to(size);

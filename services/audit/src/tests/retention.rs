@@ -122,7 +122,8 @@ fn pruning_young_leaves_needs_the_operators_signature_for_that_range() {
 #[test]
 fn pruned_leaves_are_not_served_and_their_files_stay_until_a_member_cosigns() {
     let fixture = Fixture::start();
-    let (node, reader) = (&fixture.node, fixture.reader());
+    let node = &fixture.node;
+    let reader = fixture.reader();
     fixture.grow_to(30);
     fixture.prune(20, Some(fixture.consent_to_prune(20))).unwrap();
     node.block_on(reader.entry(19)).assert_error("not_found", "was pruned");

@@ -25,7 +25,8 @@ fn search_all(fixture: &Fixture, reader: &AuditReader, mut search: AuditQuery) -
 /// Builds a random query with filter values from existing records, so that most queries have
 /// results.
 fn random_search(random: &mut Random, entries: &[AuditEntry]) -> AuditQuery {
-    let (entry, size) = (random.pick(entries), entries.len() as u64);
+    let entry = random.pick(entries);
+    let size = entries.len() as u64;
     let mut filter = |value: &String, one_in| random.one_in(one_in).then(|| value.clone());
     let mut search = AuditQuery {
         principal: filter(&entry.principal, 3),
@@ -69,7 +70,8 @@ fn matches(search: &AuditQuery, entry: &AuditEntry) -> bool {
 fn a_paged_search_equals_a_filter_over_all_entries() {
     for_each_seed(2, &|random| {
         let fixture = Fixture::start();
-        let (root, reader) = (fixture.node.root(), fixture.reader());
+        let root = fixture.node.root();
+        let reader = fixture.reader();
         root.create_key(new_key("other")).unwrap();
         let callers =
             [root.create_token(&[User]).unwrap(), root.create_token(&[]).unwrap(), root.clone()];
@@ -77,7 +79,8 @@ fn a_paged_search_equals_a_filter_over_all_entries() {
         // segment's search index is updated as the segment grows.
         for _ in 0..5 {
             for _ in 0..13 {
-                let (caller, key) = (random.pick(&callers), random.pick(&["k", "k", "other"]));
+                let caller = random.pick(&callers);
+                let key = random.pick(&["k", "k", "other"]);
                 if random.one_in(6) {
                     drop(caller.rotate(key));
                 } else {
@@ -103,7 +106,8 @@ fn a_paged_search_equals_a_filter_over_all_entries() {
 #[test]
 fn an_auditor_of_a_namespace_finds_only_its_leaves() {
     let fixture = Fixture::start();
-    let (node, root) = (&fixture.node, fixture.node.root());
+    let node = &fixture.node;
+    let root = fixture.node.root();
     let tenant = root.create_namespace("a");
     tenant.create_key(new_key("k")).unwrap();
     let auditor = tenant.create_token(&[Auditor]).unwrap();

@@ -122,7 +122,8 @@ fn a_position_report_is_ignored_if_it_is_stale_and_rejected_if_it_is_for_another
     let Fixture { service, node } = &fixture;
     fixture.grow_to(20);
     fixture.create_file_sink(Some(5), &Value::Null);
-    let (positioned, sender) = (fixture.stored_sink().positioned, Sender::Member(NodeId(1)));
+    let positioned = fixture.stored_sink().positioned;
+    let sender = Sender::Member(NodeId(1));
     let moves = |position| vec![SinkMove { id: "s".into(), positioned, sender, position }];
     node.block_on(service.save_reported_positions(NodeId(2), moves(9)))
         .assert_code("invalid_argument");
@@ -174,7 +175,8 @@ fn invalid_or_unlisted_destinations_are_rejected() {
     let listed = ["siem.invalid"].map(|host| outbound::AllowedHosts::parse_entry(host).unwrap());
     let fixture = Fixture::start_with(|options| options.hosts.0 = Some(listed.into()));
     let outside = fixture.node.sink_directory().base.with_file_name("outside");
-    let (http, https) = ("http://siem.invalid", "https://siem.invalid");
+    let http = "http://siem.invalid";
+    let https = "https://siem.invalid";
     for (kind, options, message) in [
         ("file", json!({"path": outside}), "inside the directory"),
         ("file", json!({"path": "../outside"}), "inside the directory"),

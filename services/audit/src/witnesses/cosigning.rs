@@ -84,7 +84,8 @@ impl AuditService {
         let url =
             url.with_proxy(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
-        let (mut old, mut start) = (last.size, &last.proof_start[..]);
+        let mut old = last.size;
+        let mut start = &last.proof_start[..];
         // If the witness last saw a different tree size than we assumed, retry once with a
         // consistency proof from that size. This happens if one of its responses was lost, or if it
         // lost its own state.

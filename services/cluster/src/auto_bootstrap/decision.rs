@@ -64,7 +64,8 @@ pub async fn next_bootstrap_step(
     let expected = auto_bootstrap.expected();
     let mut requests = JoinSet::new();
     for (other, address) in expected.clone().into_iter().filter(|(other, _)| other != name) {
-        let (peers, spki) = (peers.clone(), own_spki.to_vec());
+        let peers = peers.clone();
+        let spki = own_spki.to_vec();
         let auto_bootstrap = Arc::clone(auto_bootstrap);
         requests.spawn(async move {
             let deadline = Instant::now() + RPC_TIMEOUT;
@@ -102,7 +103,8 @@ fn decide(
     let wait = |reason: String| Decision::Wait { reason, cluster_exists: false };
     // Join an existing cluster even if some peers are unreachable.
     let mut closed = None;
-    let (mut open, mut addresses) = (None, Vec::new());
+    let mut open = None;
+    let mut addresses = Vec::new();
     for (other, reported) in reported {
         match reported {
             PeerReport::Responded(BootstrapStage::Member {

@@ -101,7 +101,9 @@ impl RemovalDetector {
         let greeted = others.iter().map(|(_, peer)| {
             greet(&self.peers, &spki, auto_bootstrap, &peer.peer_address, deadline)
         });
-        let (mut confirmations, mut admits, mut empty) = (0, false, BTreeSet::new());
+        let mut confirmations = 0;
+        let mut admits = false;
+        let mut empty = BTreeSet::new();
         for ((node, peer), response) in others.iter().zip(join_all(greeted).await) {
             match response {
                 Ok(BootstrapStage::Member { removed_you: true, admits: by, .. }) => {

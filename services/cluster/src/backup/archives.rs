@@ -69,10 +69,8 @@ impl BackupFolder<'_> {
         let mut outcome = Ok(());
         for leaves in log.segments(log.retained_range()) {
             let Range { start: first, end } = log.segment_of(leaves.start);
-            let (complete, part) = (
-                AuditArchive { first, is_complete: true },
-                AuditArchive { first, is_complete: false },
-            );
+            let complete = AuditArchive { first, is_complete: true };
+            let part = AuditArchive { first, is_complete: false };
             if existing.contains(&complete) {
                 continue;
             }

@@ -66,7 +66,8 @@ impl BackupFolder<'_> {
     }
 
     fn read_back(&self, path: &Path) -> io::Result<(u32, u64)> {
-        let (mut file, mut checksum) = (FileReader::new(self.files.open(path)?)?, 0);
+        let mut file = FileReader::new(self.files.open(path)?)?;
+        let mut checksum = 0;
         let mut bytes = 0;
         loop {
             let chunk = file.read_chunk()?;
@@ -128,8 +129,12 @@ fn parse(lineage: Lineage, name: &str) -> Option<(Time, u64)> {
     let rest = name.strip_prefix(&prefix(lineage))?.strip_suffix(".age")?;
     let (time, index) = rest.split_once('-')?;
     let part = |range| time.get(range);
-    let (year, month, day) = (part(0..4)?, part(4..6)?, part(6..8)?);
-    let (hour, minute, second) = (part(9..11)?, part(11..13)?, part(13..15)?);
+    let year = part(0..4)?;
+    let month = part(4..6)?;
+    let day = part(6..8)?;
+    let hour = part(9..11)?;
+    let minute = part(11..13)?;
+    let second = part(13..15)?;
     let time = humantime::parse_rfc3339(&format!("{year}-{month}-{day}T{hour}:{minute}:{second}Z"));
     let since = time.ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some((Time(u64::try_from(since.as_millis()).ok()?), index.parse().ok()?))

@@ -89,7 +89,8 @@ impl ScheduledBackups {
         condition: NodeCondition,
         backups: BackupService,
     ) -> Self {
-        let (schedule, status) = (OnceLock::new(), Mutex::default());
+        let schedule = OnceLock::new();
+        let status = Mutex::default();
         Self(Arc::new(Inner { handles, peer_client, condition, backups, schedule, status }))
     }
 
@@ -174,7 +175,8 @@ impl ScheduledBackups {
     }
 
     async fn trigger_if_due(&self) {
-        let (statuses, me) = (self.statuses().await, self.0.handles.local.node_id());
+        let statuses = self.statuses().await;
+        let me = self.0.handles.local.node_id();
         let Some(node) = select_backup_node(self.0.handles.local.now(), me, &statuses) else {
             return;
         };
@@ -234,14 +236,16 @@ impl ScheduledBackups {
         self.0.peer_client.catch_up(started_at + CATCH_UP_TIMEOUT).await?;
         let export = self.0.handles.replica.export(started_at + SNAPSHOT_TIMEOUT).await;
         let export = export.map_err(|error| export_error(&error))?;
-        let (handles, condition) = (self.0.handles.clone(), self.0.condition.clone());
+        let handles = self.0.handles.clone();
+        let condition = self.0.condition.clone();
         let path = schedule.folder.clone();
         let contents = recorder::contents(&export).await;
         let log =
             handles.local.read(|view| model::view::audit_log(view))?.filter(|_| schedule.audit);
         let written = tokio::task::spawn_blocking(move || {
-            let (lineage, node, index) =
-                (handles.local.lineage(), handles.local.node_id(), export.index());
+            let lineage = handles.local.lineage();
+            let node = handles.local.node_id();
+            let index = export.index();
             let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
             let encrypted = |target: &mut ChecksumWriter, fill: Fill<'_>| {
                 let target = CancellableWriter { target, stop: || condition.is_draining() };

@@ -135,7 +135,8 @@ impl BackupService {
         };
         let mut encrypting = EncryptingWriter::start(&recipients, pipe)
             .map_err(|error| Error::Internal(error.to_string()))?;
-        let (index, bytes) = (export.index(), encrypting.length(export.bytes()));
+        let index = export.index();
+        let bytes = encrypting.length(export.bytes());
         tokio::task::spawn_blocking(move || {
             let _permit = running_permit;
             let sent = panics::contain(|| {

@@ -211,7 +211,8 @@ mod tests {
 
         let parsed: Vec<_> = Pem::iter_from_buffer(chain.as_bytes()).map(Result::unwrap).collect();
         assert_eq!(parsed.len(), 2);
-        let (leaf, root) = (parsed[0].parse_x509().unwrap(), parsed[1].parse_x509().unwrap());
+        let leaf = parsed[0].parse_x509().unwrap();
+        let root = parsed[1].parse_x509().unwrap();
         assert_eq!(leaf.public_key().raw, spki);
         assert_eq!(leaf.issuer(), root.subject());
         let name_count =

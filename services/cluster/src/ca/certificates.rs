@@ -102,7 +102,9 @@ impl CertificateManager {
         let mut due = issued.as_deref().and_then(renewal_at).unwrap_or(0);
         // If the certificate lacks host names, retry with exponential backoff, or immediately when
         // the allowed names change.
-        let (mut allowed, mut retry_at, mut pause) = (None, Instant::now(), POLL_INTERVAL);
+        let mut allowed = None;
+        let mut retry_at = Instant::now();
+        let mut pause = POLL_INTERVAL;
         loop {
             let time = self.handles.local.now().0 / 1000;
             let has_missing_names =
@@ -151,8 +153,8 @@ impl CertificateManager {
 
     /// Raises a warning and returns `true` if the certificate lacks any of this node's host names.
     fn warn_of_missing_names(&self, chain_pem: &str) -> bool {
-        let (node, certified_names) =
-            (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
+        let node = self.handles.local.node();
+        let certified_names = names_in(chain_pem).unwrap_or_default();
         let mut missing =
             requested_names(&node.name, &node.api_address, &self.name_validator.naming.configured);
         missing.retain(|name| !certified_names.contains(name));
@@ -186,7 +188,8 @@ impl CertificateManager {
     async fn request(&self, names: &[String]) -> Result<IssuedCertificate, Error> {
         let failed = |error: rcgen::Error| Error::Internal(error.to_string());
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
-        let (spki, names) = (key.subject_public_key_info(), names.to_vec());
+        let spki = key.subject_public_key_info();
+        let names = names.to_vec();
         let chain_pem = match self.peer_client.leader()? {
             LeaderLocation::Local => self.sign(self.handles.local.node_id(), &spki, &names).await?,
             LeaderLocation::Remote(leader) => {
@@ -267,7 +270,8 @@ pub(crate) fn validity_period(chain_pem: &str) -> Option<(u64, u64)> {
     let pem = Pem::iter_from_buffer(chain_pem.as_bytes()).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;
     let validity = certificate.validity();
-    let (from, to) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+    let from = validity.not_before.timestamp();
+    let to = validity.not_after.timestamp();
     Some((u64::try_from(from).ok()?, u64::try_from(to).ok()?)).filter(|(from, to)| from <= to)
 }
 

@@ -34,7 +34,8 @@ impl EpochGenerator {
         let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) =
             observed.recipients().into_iter().unzip();
         keys.extend(observed.verified_kits.values().map(|kit| kit.public.clone()));
-        let (expected, kek) = (keys.len(), KekId(self.handles.local.environment().random_id()?));
+        let expected = keys.len();
+        let kek = KekId(self.handles.local.environment().random_id()?);
         let generated =
             self.unwrapper.slot().generate_kek(hsm::KekId(kek.0), keys).await.map_err(hsm_error)?;
         if generated.shares.len() != expected {
@@ -65,7 +66,8 @@ impl EpochGenerator {
         } else {
             self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, deadline).await?
         };
-        let (members, kits) = (observed.recipients().len(), observed.verified_kits.len());
+        let members = observed.recipients().len();
+        let kits = observed.verified_kits.len();
         tracing::info!(epoch = epoch.epoch.0, members, kits, "a new KEK is distributed");
         Ok(epoch)
     }

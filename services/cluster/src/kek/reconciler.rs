@@ -132,7 +132,8 @@ impl Reconciler {
     }
 
     async fn perform(&self, observed: &ObservedState, step: ReconcileStep) -> Result<(), Error> {
-        let (replica, deadline) = (&self.handles.replica, Instant::now() + STEP_TIMEOUT);
+        let replica = &self.handles.replica;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         let epoch = |number: Epoch| {
             observed.epoch(number).ok_or_else(|| Error::Internal(format!("no epoch {number}")))
         };
@@ -215,7 +216,8 @@ impl Reconciler {
 
     async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
         let share = epoch.shares.get(&self.handles.local.node_id()).cloned().unwrap_or_default();
-        let (slot, kek) = (self.unwrapper.slot(), hsm::KekId(epoch.kek.0));
+        let slot = self.unwrapper.slot();
+        let kek = hsm::KekId(epoch.kek.0);
         slot.import_kek(kek, share, epoch.canary.clone()).await.map_err(hsm_error)?;
         self.observer.set_kek_present(epoch.kek, true);
         tracing::info!(epoch = epoch.epoch.0, "the slot holds the KEK");
@@ -239,7 +241,8 @@ impl Reconciler {
         self.observer.set_kek_present(epoch.kek, false);
         tracing::info!(epoch = epoch.epoch.0, "the slot destroyed the KEK");
         self.reporter.send(MemberReport::Destroyed(epoch.epoch)).await?;
-        let (me, number) = (self.handles.local.node_id(), epoch.epoch);
+        let me = self.handles.local.node_id();
+        let number = epoch.epoch;
         let forgotten = |epoch: &KekEpoch| epoch.forgotten.contains(&me);
         self.observer.wait_until(|observed| observed.epoch(number).is_none_or(forgotten)).await
     }

@@ -59,7 +59,8 @@ impl Rewrapper {
         from: &KekEpoch,
         deadline: Instant,
     ) -> Result<(), Error> {
-        let (slice_end, mut after) = (Instant::now() + TIME_SLICE, None);
+        let slice_end = Instant::now() + TIME_SLICE;
+        let mut after = None;
         let mut committing = JoinSet::new();
         while Instant::now() < slice_end {
             let rate = self.rate_limiter.rate()?;
@@ -73,7 +74,8 @@ impl Rewrapper {
             {
                 flatten_join_result(committed)?;
             }
-            let (rewrapper, from) = (self.clone(), from.epoch);
+            let rewrapper = self.clone();
+            let from = from.epoch;
             committing.spawn(async move { rewrapper.commit_batch(from, items, deadline).await });
         }
         while let Some(committed) = committing.join_next().await {
@@ -126,7 +128,8 @@ impl Rewrapper {
         let keks = (wrapping::kek(from), wrapping::kek(active));
         let mut chunks =
             batch.chunks(KEYS_PER_CALL).map(<[RewrapItem]>::to_vec).collect::<Vec<_>>().into_iter();
-        let (mut calls, mut items) = (JoinSet::new(), Vec::with_capacity(batch.len()));
+        let mut calls = JoinSet::new();
+        let mut items = Vec::with_capacity(batch.len());
         loop {
             for chunk in chunks.by_ref().take(MAX_CONCURRENT_CALLS - calls.len()) {
                 let slot = self.unwrapper.slot().clone();
@@ -138,7 +141,8 @@ impl Rewrapper {
             let Some(rewrapped) = calls.join_next().await else { return Ok(items) };
             let (chunk, rewrapped) = flatten_join_result(rewrapped)?;
             for ((binding, _), wrapped) in chunk.into_iter().zip(rewrapped) {
-                let (key, version) = (binding.key, binding.version);
+                let key = binding.key;
+                let version = binding.version;
                 match wrapped {
                     Some(wrapped) => items.push(RewrappedVersion { key, version, wrapped }),
                     None => self.damaged.add(key, version),

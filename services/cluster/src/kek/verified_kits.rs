@@ -111,7 +111,8 @@ mod tests {
     fn kit_is_trusted_once_its_signer_becomes_an_operator() {
         let (kit, (_, before), (keys, after)) =
             (KitPrivateKey::generate().unwrap(), operators(1, 1), operators(1, 1));
-        let (id, public) = (KitId(kit.id()), kit.public().to_vec());
+        let id = KitId(kit.id());
+        let public = kit.public().to_vec();
         let name = "offsite".into();
         let statement =
             KitStatement { lineage: LINEAGE, id, name, public, threshold: 2, shares: 3 }.to_bytes();

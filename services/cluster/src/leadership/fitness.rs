@@ -99,7 +99,8 @@ impl FitnessMonitor {
 
     async fn check(&self, state: &mut MonitorState) {
         let now = Instant::now();
-        let (fit, leader) = (self.condition.is_fit_to_lead(), self.handles.local.leader());
+        let fit = self.condition.is_fit_to_lead();
+        let leader = self.handles.local.leader();
         let leads = leader == Some(self.handles.local.node_id());
         let since = |before: Option<Instant>, over: bool| (!over).then(|| before.unwrap_or(now));
         state.unfit_since = since(state.unfit_since, fit);

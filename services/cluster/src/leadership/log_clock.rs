@@ -151,8 +151,8 @@ impl LogClock {
             member.map_or_else(|| format!("node {node}"), |member| member.name)
         };
         let warning = skewed.iter().map(|(node, ahead)| {
-            let (seconds, direction) =
-                (ahead.unsigned_abs() / 1000, if *ahead > 0 { "ahead of" } else { "behind" });
+            let seconds = ahead.unsigned_abs() / 1000;
+            let direction = if *ahead > 0 { "ahead of" } else { "behind" };
             format!("the clock of {} is {seconds} s {direction} the others", name(node))
         });
         let warning = warning.collect::<Vec<_>>().join(", ");

@@ -77,7 +77,8 @@ impl MemberService {
     }
 
     async fn count_keys(&self) -> Result<u64, Error> {
-        let (mut keys, mut after) = (0, None);
+        let mut keys = 0;
+        let mut after = None;
         loop {
             let (counted, last) =
                 self.handles.local.read(|view| view::count_keys(view, after, COUNT_PAGE_SIZE))?;

@@ -46,8 +46,9 @@ impl Roster {
     /// Creates a roster. `seeds` are the members that this node last knew or was given when it
     /// joined. Their operator signatures are verified like any others.
     pub fn new(me: NodeId, pinned: TrustRoot, seeds: Vec<Member>) -> Self {
-        let (pinned, introduced, stored) =
-            (Arc::new(pinned), BTreeMap::new(), StoredMembers::default());
+        let pinned = Arc::new(pinned);
+        let introduced = BTreeMap::new();
+        let stored = StoredMembers::default();
         Self {
             state: OnceLock::new(),
             snapshot: RwLock::new(Arc::new(

@@ -63,7 +63,8 @@ impl Introducer {
         let mut health = introducer.unwrapper.slot().health();
         let mut signed_at = None::<Instant>;
         // Contact peers concurrently, so that an unresponsive one does not delay the others.
-        let (mut tasks, mut in_flight) = (JoinSet::new(), BTreeSet::new());
+        let mut tasks = JoinSet::new();
+        let mut in_flight = BTreeSet::new();
         loop {
             let is_healthy = introducer.unwrapper.is_healthy();
             if is_healthy {

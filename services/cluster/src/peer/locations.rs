@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn duplicate_is_distinguished_from_a_moved_member() {
-        let (it, another) = ([1; 16], [2; 16]);
+        let it = [1; 16];
+        let another = [2; 16];
         for (case, announced, at_known, at_announced, located) in [
             ("moved", Some(it), Unreachable, Process(it), AddressCheck::Reached),
             ("restarted", Some(it), Process(it), Process(it), AddressCheck::Reached),

@@ -72,9 +72,10 @@ pub struct NodeHealth {
 
 impl NodeCondition {
     pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, warnings: Warnings) -> Self {
-        let (draining, certified) = (AtomicBool::new(false), AtomicBool::new(true));
-        let (drain_state, readiness_probes) =
-            (DrainState::new(handles.local.now()), ReadinessProbes::default());
+        let draining = AtomicBool::new(false);
+        let certified = AtomicBool::new(true);
+        let drain_state = DrainState::new(handles.local.now());
+        let readiness_probes = ReadinessProbes::default();
         Self(Arc::new(Inner {
             handles,
             unwrapper,

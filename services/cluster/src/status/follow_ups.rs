@@ -79,7 +79,8 @@ impl FollowUps {
     /// that the state machine is not blocked.
     fn scan(&self) -> Result<Vec<(KeyId, FollowUp)>, Error> {
         let unchecked = FollowUp { needs_rotation: true, is_exposed: true };
-        let (mut results, mut after) = (Vec::new(), None);
+        let mut results = Vec::new();
+        let mut after = None;
         loop {
             let mut page =
                 self.handles.local.read(|view| view::all_keys(view, after.as_ref(), SCAN_PAGE))?;
@@ -97,7 +98,8 @@ impl FollowUps {
     /// current state of each key in `candidates`. Keys that no longer need action are removed from
     /// `candidates`.
     fn recheck(&self, candidates: &mut Vec<(KeyId, FollowUp)>) -> Result<KeyLists, Error> {
-        let (replica, mut lists) = (&self.handles.replica, KeyLists::default());
+        let replica = &self.handles.replica;
+        let mut lists = KeyLists::default();
         for (id, last) in &mut *candidates {
             let may_be_listed = (last.needs_rotation && lists.to_rotate.len() < LISTED_MAX)
                 || (last.is_exposed && lists.exposed.len() < LISTED_MAX);

@@ -53,7 +53,8 @@ impl OutageReporter {
 
     async fn report_until_over(&self) {
         let started_at = Instant::now();
-        let (mut logged, mut log_again) = (None, started_at + LOG_INTERVAL);
+        let mut logged = None;
+        let mut log_again = started_at + LOG_INTERVAL;
         while self.is_leaderless() {
             let lost_quorum = self.lost_quorum().await;
             // Log a lost quorum immediately. If a quorum is reachable, the cause is usually an
@@ -86,7 +87,8 @@ impl OutageReporter {
         };
         self.handles.replica.status().voters.iter().find_map(|voters| {
             let unresponsive: Vec<_> = voters.iter().filter(is_unreachable).map(name).collect();
-            let (total, needed) = (voters.len(), voters.len() / 2 + 1);
+            let total = voters.len();
+            let needed = voters.len() / 2 + 1;
             let responding = total - unresponsive.len();
             (responding < needed).then(|| {
                 format!(

@@ -100,7 +100,8 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     use rcgen::PublicKeyData;
     let cluster = TestCluster::three_nodes().await;
     let [leader, member, other] = cluster.leader_first();
-    let (own, others) = (format!("n{member}.test"), format!("n{other}.test"));
+    let own = format!("n{member}.test");
+    let others = format!("n{other}.test");
     let requested = [others.clone(), format!("N{other}"), "kms.test".into(), "bank.test".into()];
     let spki = rcgen::KeyPair::generate().unwrap().subject_public_key_info();
     let leader = &cluster.nodes[&leader.0];

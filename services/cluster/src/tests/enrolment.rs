@@ -106,7 +106,8 @@ impl TestCluster {
             expires_at: token.expires_at,
         };
         let bytes = statement.to_bytes();
-        let (leader, mut context) = (self.leader(), self.request_context(Action::GrantJoins));
+        let leader = self.leader();
+        let mut context = self.request_context(Action::GrantJoins);
         let untrusted_signature = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
         let rejected = leader
             .join_tokens
@@ -189,10 +190,12 @@ async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
 async fn join_is_not_listed_until_the_challenge_is_answered() {
     let cluster = TestCluster::single_node().await;
     cluster.wait_until("the first can serve", |cluster| cluster.is_steady(1)).await;
-    let (mine, other) = (open_slot(cluster.dir.path(), "n2"), open_slot(cluster.dir.path(), "n9"));
+    let mine = open_slot(cluster.dir.path(), "n2");
+    let other = open_slot(cluster.dir.path(), "n9");
     let keys = mine.node_keys("n2").await.unwrap();
     other.node_keys("n2").await.unwrap();
-    let (name, token) = ("n2".to_owned(), cluster.join_token().await);
+    let name = "n2".to_owned();
+    let token = cluster.join_token().await;
     let apply = || ApplyRequest {
         ask: JoinDetails {
             token: token.clone(),

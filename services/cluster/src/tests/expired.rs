@@ -13,8 +13,10 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
     let cluster = TestCluster::single_node().await;
     let node = cluster.leader();
     let make = async |number: u8| {
-        let (id, digest) = (TokenId([number; 16]), [number; 32]);
-        let (name, ttl) = ("batch".to_owned(), Some(Span::from_hours(1)));
+        let id = TokenId([number; 16]);
+        let digest = [number; 32];
+        let name = "batch".to_owned();
+        let ttl = Some(Span::from_hours(1));
         let new = CreateToken { id, name, digest, roles: BTreeSet::new(), ttl };
         node.handles
             .system

@@ -62,7 +62,8 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
     let mut context = cluster.request_context(Action::ListExposedVersions);
-    let (mut listed, mut after) = (BTreeSet::new(), None);
+    let mut listed = BTreeSet::new();
+    let mut after = None;
     loop {
         let result =
             cluster.leader().exposures.versions(&mut context, lost, page(20, after)).await.unwrap();

@@ -16,7 +16,8 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
         ("swapped", Forgery::SwappedEnrolment),
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (me, slot) = (joining_node(name, &listener), open_slot(dir.path(), name));
+        let me = joining_node(name, &listener);
+        let slot = open_slot(dir.path(), name);
         let node = cluster.forge_member(&slot, &me, forgery).await;
         for peer in cluster.nodes.values() {
             let knows = |peer: &TestNode| {

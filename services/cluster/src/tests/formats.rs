@@ -65,12 +65,14 @@ impl TestCluster {
 
     /// Starts a background task that keeps creating keys on whichever of `nodes` is the leader.
     fn load(&self, nodes: &[u64]) -> Load {
-        let (end, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let end = Arc::new(AtomicBool::new(false));
+        let done = Arc::new(AtomicU64::new(0));
         let clone = |node: &TestNode| (node.handles.clone(), node.keys.clone());
         let services: Vec<_> = nodes.iter().map(|id| clone(&self.nodes[id])).collect();
         let credential = self.request_context(Action::CreateKey);
         let work = tokio::spawn({
-            let (end, done) = (Arc::clone(&end), Arc::clone(&done));
+            let end = Arc::clone(&end);
+            let done = Arc::clone(&done);
             async move {
                 for number in 0.. {
                     if end.load(Ordering::Relaxed) {
@@ -179,7 +181,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
 
     let node = cluster.nodes.remove(&1).unwrap();
     let id = node.replica().read(|view| view::cluster(view).unwrap().unwrap().id);
-    let (pinned, peers) = (node.roster.pinned().as_ref().clone(), node.peers.clone());
+    let pinned = node.roster.pinned().as_ref().clone();
+    let peers = node.peers.clone();
     node.stop().await;
     let home = cluster.dir.path().join("n1");
     let config = raft_store::Config::new(home, NodeId(1), id, pinned.lineage);

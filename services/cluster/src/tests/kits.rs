@@ -11,7 +11,8 @@ use super::*;
 
 fn statement(cluster: &TestCluster, kit: &KitPrivateKey, name: &str) -> Vec<u8> {
     let lineage = cluster.leader().roster.pinned().lineage;
-    let (id, public) = (KitId(kit.id()), kit.public().to_vec());
+    let id = KitId(kit.id());
+    let public = kit.public().to_vec();
     KitStatement { lineage, id, name: name.into(), public, threshold: 2, shares: 3 }.to_bytes()
 }
 

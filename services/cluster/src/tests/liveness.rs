@@ -163,7 +163,8 @@ async fn connected_majority_can_revoke_a_key() {
     let size = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
     };
-    let (cases, seed) = (size("LIVENESS_CASES", 12), size("LIVENESS_SEED", 1));
+    let cases = size("LIVENESS_CASES", 12);
+    let seed = size("LIVENESS_SEED", 1);
     let bound = Duration::from_millis(size("LIVENESS_BOUND_MS", BOUND_MS));
     let mut stats = LivenessStats::default();
     for voters in 3..=5 {

@@ -68,7 +68,8 @@ pub(super) fn token_path(dir: &Path, name: &str) -> PathBuf {
 }
 
 pub(super) fn open_slot(dir: &Path, name: &str) -> Slot {
-    let (path, pin) = (token_path(dir, name), secrecy::SecretString::from("1234"));
+    let path = token_path(dir, name);
+    let pin = secrecy::SecretString::from("1234");
     let options = hsm::PoolOptions { workers: 2, ..hsm::PoolOptions::default() };
     hsm::testing::open(path, &pin, options).unwrap()
 }

@@ -27,7 +27,9 @@ impl TestCluster {
                 OperatorsStatement::endorsement_digest(MemberStatement::ENDORSEMENT_LABEL, bytes)
             })
             .collect();
-        let (lineage, number, before) = (view.lineage, view.number + 1, view.operators);
+        let lineage = view.lineage;
+        let number = view.number + 1;
+        let before = view.operators;
         OperatorsStatement { lineage, number, before, after, vouched }
     }
 
@@ -113,8 +115,8 @@ async fn operator_keys_change_only_through_signed_rotations() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             };
             let bytes = join.statement.to_bytes();
-            let (leader, mut context) =
-                (cluster.leader(), cluster.request_context(Action::ApproveJoin));
+            let leader = cluster.leader();
+            let mut context = cluster.request_context(Action::ApproveJoin);
             let one = a.sign(MEMBER, &bytes).to_vec();
             let few = leader.approvals.approve(&mut context, join.node, bytes.clone(), &one).await;
             assert_eq!(few.unwrap_err(), Error::TooFewSigners { expected: 2, found: 1 });

@@ -59,10 +59,8 @@ impl KeyService {
         let Some(epoch) = missing else { return Ok(()) };
         let name = KeyName::new(NAME).expect("the lineage key has a valid name");
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
-        let (new, id) = (
-            NewKey { deletion_protection: true, ..plain },
-            self.local.environment().random_key_id()?,
-        );
+        let new = NewKey { deletion_protection: true, ..plain };
+        let id = self.local.environment().random_key_id()?;
         let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
         match self.system.propose(CreateSystemKey(key), deadline).await? {
             Ok(_) | Err(Reject::AlreadyExists(_)) => Ok(()),

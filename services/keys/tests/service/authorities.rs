@@ -162,7 +162,8 @@ fn no_request_obtains_more_than_its_profile_allows() {
         put(&root, PutProfile { wildcards, ..rules(&root) }).unwrap();
         for _ in 0..40 {
             let mut host = || format!("{}{}", random.pick(&STARTS), random.pick(&ENDS));
-            let (first, second) = (host(), host());
+            let first = host();
+            let second = host();
             let common_name = match random.below(8) {
                 0 => Some(*random.pick(&ADDRESSES)),
                 1..4 => Some(&*first),
@@ -250,8 +251,8 @@ fn only_the_profile_grants_issuing_and_policies_can_still_forbid_it() {
 fn an_admin_cannot_give_themselves_certificates() {
     let node = TestNode::start();
     let root = create_ca(&node);
-    let (admin, other) =
-        (root.create_token(&[TokenRole::Admin]).unwrap(), root.create_token(&[]).unwrap());
+    let admin = root.create_token(&[TokenRole::Admin]).unwrap();
+    let other = root.create_token(&[]).unwrap();
     for own in [&admin, &admin.create_token(&[]).unwrap()] {
         assert!(matches!(put(&admin, rules(own)), Err(Error::AboveCeiling(_))));
     }

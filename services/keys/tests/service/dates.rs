@@ -22,7 +22,8 @@ fn dates([activate, deactivate, expire]: [Time; 3]) -> LifecyclePatch {
 fn dates_apply_at_their_millisecond_with_or_without_a_tick() {
     for has_ticks in [true, false] {
         let node = start_node();
-        let (root, start) = (node.root(), node.now());
+        let root = node.root();
+        let start = node.now();
         root.create_with("k", dates([1_000, 2_000, 3_000].map(|it| start.plus(Span(it))))).unwrap();
         let mut ciphertext = None;
         // An expired key is unusable at once, but only the periodic `Tick` command destroys its

@@ -61,7 +61,8 @@ fn export_request(key: &str, version: Option<Version>) -> requests::ExportKey {
 #[test]
 fn an_external_key_is_usable_after_an_import_and_gets_versions_only_by_import() {
     let node = start_node();
-    let (root, exporter) = (node.root(), exporter(&node));
+    let root = node.root();
+    let exporter = exporter(&node);
     create(&root, "k", Origin::External, Export::Plaintext);
     assert_eq!(root.state("k"), State::PendingImport);
     root.encrypt("k").assert_code("wrong_state");
@@ -126,7 +127,8 @@ fn import_parameters_are_valid_for_one_import_and_for_one_day() {
 fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
     const NO: &str = "unsupported_for_key";
     let node = start_node();
-    let (root, exporter) = (node.root(), exporter(&node));
+    let root = node.root();
+    let exporter = exporter(&node);
     root.create_key(NewKey::plain(key_name("w"), Algorithm::Aes256Kwp, Purpose::Wrap)).unwrap();
     let public = crypto::seal::Recipient::generate().unwrap().public();
     let recipient = || Some(Recipient::new(public.to_vec(), &[]));
@@ -165,8 +167,11 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
 
 #[test]
 fn a_backup_restores_all_versions_and_counters_only_for_its_recipient() {
-    let (source, target) = (start_node(), start_node());
-    let (source_root, target_root, exporter) = (source.root(), target.root(), exporter(&source));
+    let source = start_node();
+    let target = start_node();
+    let source_root = source.root();
+    let target_root = target.root();
+    let exporter = exporter(&source);
     create(&source_root, "k", Origin::Generated, Export::Sealed);
     let first = source_root.encrypt("k").unwrap();
     source_root.rotate("k").unwrap();
@@ -177,7 +182,8 @@ fn a_backup_restores_all_versions_and_counters_only_for_its_recipient() {
         root.send(&requests::RestoreKey { backup: backup.to_vec(), name: None, must_be_new: false })
     };
     let public = target_root.send(&requests::ShowBackupRecipient {}).unwrap().value;
-    let (local, remote) = (back_up(None), back_up(Some(Recipient::new(public, &[]))));
+    let local = back_up(None);
+    let remote = back_up(Some(Recipient::new(public, &[])));
 
     restore(&target_root, &local).assert_code("cryptographic_failure");
     restore(&source_root, &remote).assert_code("cryptographic_failure");

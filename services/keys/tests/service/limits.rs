@@ -14,16 +14,19 @@ fn a_batch_succeeds_only_if_all_of_it_fits_both_limits() {
     let root = node.root();
     for_each_seed(10, &|random| {
         let name = format!("k{}", random.seed());
-        let (uses_max, bytes_max) = (5 + random.below(15), 20 + random.below(60));
+        let uses_max = 5 + random.below(15);
+        let bytes_max = 20 + random.below(60);
         let lifecycle = LifecyclePatch {
             uses_max: Edit::Set(uses_max),
             bytes_max: Edit::Set(bytes_max),
             ..LifecyclePatch::default()
         };
         root.create_with(&name, lifecycle).unwrap();
-        let (mut uses, mut bytes) = (0, 0);
+        let mut uses = 0;
+        let mut bytes = 0;
         for _ in 0..15 {
-            let (count, length) = (1 + random.below(4), random.index(8));
+            let count = 1 + random.below(4);
+            let length = random.index(8);
             let item = |_| EncryptItem { plaintext: secret(&vec![0; length]), ..encrypt_item(b"") };
             let request =
                 requests::Encrypt { name: key_name(&name), items: (0..count).map(item).collect() };

@@ -10,7 +10,8 @@ use service_fixture::{Caller, first_page, for_each_seed, key_name};
 use crate::support::{KeyRequests, start_node};
 
 fn list(caller: &Caller<'_>, filter: &KeyFilter, size: usize) -> Vec<String> {
-    let (mut names, mut page) = (Vec::new(), first_page(size));
+    let mut names = Vec::new();
+    let mut page = first_page(size);
     loop {
         let (keys, after) =
             caller.send(&requests::ListKeys { filter: filter.clone(), page }).unwrap().value;
@@ -32,8 +33,8 @@ fn lists_match_a_model_while_keys_are_created_used_and_disabled() {
         // The expected keys in creation order, each with its name, algorithm, state and last use.
         let mut keys = Vec::new();
         for number in 0..12 {
-            let (name, algorithm) =
-                (format!("k{}-{number}", random.below(9)), *random.pick(&ALGORITHMS));
+            let name = format!("k{}-{number}", random.below(9));
+            let algorithm = *random.pick(&ALGORITHMS);
             root.create_key(NewKey::plain(key_name(&name), algorithm, algorithm.purpose()))
                 .unwrap();
             keys.push((name, algorithm, State::Enabled, None));

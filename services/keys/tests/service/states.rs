@@ -105,7 +105,8 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
 }
 
 fn create_in_state(node: &TestNode, name: &str, state: State) {
-    let (root, mut new) = (node.root(), new_key(name));
+    let root = node.root();
+    let mut new = new_key(name);
     let mut transition = None;
     match state {
         State::PendingImport => new.traits.origin = Origin::External,
@@ -162,7 +163,8 @@ fn key_and_version_must_both_allow_an_operation_and_deactivation_is_final() {
     for_each_seed(8, &|random| {
         let name = format!("k{}", random.seed());
         let key = root.create_key(new_key(&name)).unwrap().key;
-        let (protected, mut is_final) = (protect(&root, &key).unwrap(), false);
+        let protected = protect(&root, &key).unwrap();
+        let mut is_final = false;
         for _ in 0..12 {
             // Pick `Enable` more often than other transitions. Otherwise most random sequences
             // would leave the key in a state that allows no operation.

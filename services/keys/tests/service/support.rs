@@ -87,7 +87,8 @@ impl KeyRequests for Caller<'_> {
         version: u32,
         operation: Operation,
     ) -> Result<State, Error> {
-        let (name, version) = (key_name(key), Version(version));
+        let name = key_name(key);
+        let version = Version(version);
         let changed = match operation {
             Operation::Activate => self.send(&requests::ActivateVersion { name, version }),
             Operation::Suspend => self.send(&requests::SuspendVersion { name, version }),

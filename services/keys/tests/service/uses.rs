@@ -73,7 +73,9 @@ pub(crate) fn process(
     protected: &OperationResult,
     accept_compromised: bool,
 ) -> Option<Result<OperationResult, Error>> {
-    let (name, bytes, version) = (key.name.clone(), protected.bytes.clone(), None);
+    let name = key.name.clone();
+    let bytes = protected.bytes.clone();
+    let version = None;
     let is_valid = |output: &OperationResult| assert!(!output.is_invalid, "{}", key.name);
     let is_plaintext =
         |output: &OperationResult| assert_eq!(plaintext_of(output), PLAINTEXT, "{}", key.name);

@@ -46,7 +46,8 @@ impl Line {
             rest = after.trim_start();
             expected_code
         };
-        let (operation, cells) = (expected_code(), [(); 6].map(|()| expected_code()));
+        let operation = expected_code();
+        let cells = [(); 6].map(|()| expected_code());
         let is_cell = |cell: &&str| cell.len() == 3 && cell.chars().all(|it| "+.".contains(it));
         assert!(cells.iter().all(is_cell), "{line}");
         let needs = match expected_code() {
@@ -55,8 +56,10 @@ impl Line {
             "=" => Requirement::Rights(vec![operation]),
             rights => Requirement::Rights(rights.split(',').collect()),
         };
-        let (frozen, resource, exists, absent) =
-            (expected_code(), expected_code(), expected_code(), expected_code());
+        let frozen = expected_code();
+        let resource = expected_code();
+        let exists = expected_code();
+        let absent = expected_code();
         assert!(["stops", "goes", "-"].contains(&frozen), "{line}");
         let stops_when_frozen = frozen == "stops";
         Self { operation, cells, needs, stops_when_frozen, resource, exists, absent, body: rest }

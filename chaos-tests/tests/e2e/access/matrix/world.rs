@@ -38,7 +38,8 @@ pub(super) struct Tenant {
 
 impl MatrixFixture {
     pub(super) async fn create(cluster: &DevCluster) -> Self {
-        let (root, provider) = (TestCaller::root(cluster), Provider::start().await);
+        let root = TestCaller::root(cluster);
+        let provider = Provider::start().await;
         let signer = Signer::es256(&provider.url);
         provider.publish(&[&signer]);
         cluster.permit_export(&cluster.token).await;

@@ -69,7 +69,8 @@ fn tokens() -> [(Value, &'static str, &'static str); 6] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_of_each_provider_log_in_with_the_documented_settings() {
-    let (fixture, provider) = (ShellFixture::new().await, Provider::start().await);
+    let fixture = ShellFixture::new().await;
+    let provider = Provider::start().await;
     let signer = Signer::rs256(&provider.url);
     provider.publish(&[&signer]);
     // Make the documented commands fetch JWT verification keys from a local mock, so that no real

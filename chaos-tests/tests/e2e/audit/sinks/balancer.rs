@@ -87,7 +87,9 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
     let web = reserve_address();
     let relay = listener("tcp", web, &http.replace("localhost", "127.0.0.1"));
 
-    let (mut sinks, mut balanced, mut inputs) = (Vec::new(), String::new(), String::new());
+    let mut sinks = Vec::new();
+    let mut balanced = String::new();
+    let mut inputs = String::new();
     for kind in ["plain", "lines", "tls", "webhook", "otlp"] {
         for (route, server_options) in ROUTES {
             let name = format!("{kind}-{route}");
@@ -104,7 +106,8 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
                 _ => "",
             };
             if mode == "tcp" {
-                let (ip, port) = (address.ip(), address.port());
+                let ip = address.ip();
+                let port = address.port();
                 writeln!(
                     inputs,
                     r#"input(type="imtcp" name="{name}" address="{ip}" port="{port}" {settings})"#
@@ -129,7 +132,8 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
             sinks.push(name);
         }
     }
-    let (client, _balancer) = (cluster.client(), haproxy(&folder, "balancer.cfg", &balanced));
+    let client = cluster.client();
+    let _balancer = haproxy(&folder, "balancer.cfg", &balanced);
     // Do not write an audit record for each read. Otherwise the test's own status polling would
     // create records that are still in transit when it stops the receiving servers.
     run_cli(&cluster, "cluster settings --audit-reads counted", 0);

@@ -18,14 +18,15 @@ async fn the_last_node_of_a_scale_down_stays_until_it_is_no_voter() {
         fixture.client(response["token"].as_str().unwrap(), response["ca"].as_str().unwrap());
 
     for (remaining, survives) in [(3, 1), (1, 0)] {
-        let (first, second) = (remaining + 1, remaining);
+        let first = remaining + 1;
+        let second = remaining;
         drain_and_stop(&mut fixture, first).await;
         let blocked = fixture.strongroom(second, &["drain", "--timeout", "3s"]).await;
         assert!(output_text(&blocked).contains("is still needed"), "{}", output_text(&blocked));
 
         let node_files = &fixture.nodes;
-        let (before, after) =
-            (member_settings(&node_files[..=first]), member_settings(&node_files[..remaining]));
+        let before = member_settings(&node_files[..=first]);
+        let after = member_settings(&node_files[..remaining]);
         for files in &node_files[..remaining] {
             let config = fs::read_to_string(&files.config).unwrap();
             fs::write(&files.config, config.replace(&before, &after)).unwrap();

@@ -117,7 +117,8 @@ impl Expectations {
 /// permissions.
 pub(super) async fn assert_expectations(cluster: &DevCluster, expectations: &Expectations) {
     let live = |path: &str| {
-        let (client, path) = (cluster.client(), path.to_owned());
+        let client = cluster.client();
+        let path = path.to_owned();
         async move { client.call::<Value>(Request::get(path)).await.expect("the node responds").value }
     };
     let assert_same = |description: &str, expectations: &Value, live: &Value| {
@@ -127,7 +128,8 @@ pub(super) async fn assert_expectations(cluster: &DevCluster, expectations: &Exp
     };
     for key in &expectations.keys {
         let name = key["name"].as_str().expect("the key has a name");
-        let (mut key, now) = (key.clone(), live(&format!("/v1/keys/{name}")).await);
+        let mut key = key.clone();
+        let now = live(&format!("/v1/keys/{name}")).await;
         // Upgrading the replicated state to format version 4 rotates each AES-128 key once, so such
         // a key may have one more key version than the earlier release recorded.
         let next = key["primary_version"].as_u64().map(|primary| primary + 1);
@@ -252,11 +254,13 @@ pub(super) async fn decrypt_all(
             (key.clone(), ciphertext, decode(aad), (!rejected).then(|| plaintext.clone()))
         })
         .collect();
-    let (values, next) = (Arc::new(values), Arc::new(AtomicUsize::new(0)));
+    let values = Arc::new(values);
+    let next = Arc::new(AtomicUsize::new(0));
     let mut callers = JoinSet::new();
     for caller in 0..8 {
         let client = clients[caller % clients.len()].clone();
-        let (values, next) = (Arc::clone(&values), Arc::clone(&next));
+        let values = Arc::clone(&values);
+        let next = Arc::clone(&next);
         callers.spawn(async move {
             let mut good = 0;
             while let Some(value) = values.get(next.fetch_add(1, Ordering::Relaxed)) {

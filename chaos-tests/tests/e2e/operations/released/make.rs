@@ -203,8 +203,10 @@ async fn populate(cluster: &DevCluster, program: &Path) -> Value {
 
     // Rotate the operator key, the KEK and the CA once each.
     let data_path = |name: &str| cluster.data().join(name).display().to_string();
-    let (operator, second) = (data_path("operator.pem"), data_path("second.pem"));
-    let (change, kit) = (data_path("change.json"), data_path("beside/kit"));
+    let operator = data_path("operator.pem");
+    let second = data_path("second.pem");
+    let change = data_path("change.json");
+    let kit = data_path("beside/kit");
     fs::create_dir(data_path("beside")).expect("a folder");
     let public = cli(&["cluster", "operators", "public", "--operator-key", &second]);
     let prepare = ["cluster", "operators", "prepare", "--threshold", "1", "--out", &change];

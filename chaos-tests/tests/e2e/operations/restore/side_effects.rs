@@ -25,7 +25,8 @@ pub(crate) async fn restore(cluster: &mut DevCluster, options: &str) -> String {
     cluster.kill(0);
     cluster.await_exit(0).await;
     fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
-    let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
+    let config = cluster.nodes[0].config.display();
+    let key = cluster.operator_key.display();
     let command = format!(
         "restore --config {config} --from backup --identity identity --operator-key {key} {options}"
     );
@@ -82,7 +83,8 @@ async fn audit_archives_older_than_the_backup_are_partly_restored() {
         let mut cluster =
             start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, count).await;
         run_cli(&cluster, "key create archived", 0);
-        let (recipient, backups) = (new_recipient(&cluster), cluster.folder().join("backups"));
+        let recipient = new_recipient(&cluster);
+        let backups = cluster.folder().join("backups");
         fs::create_dir(&backups).unwrap();
         let schedule = format!(
             "[backup]\ninterval = '1s'\nfolder = '{}'\nrecipients = ['{recipient}']\n",

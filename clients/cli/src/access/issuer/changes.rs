@@ -17,7 +17,8 @@ pub(super) fn between(old: &Issuer, new: &Issuer) -> Option<String> {
         [only] if only.starts_with("keys: ") => "the sessions created with removed keys",
         [..] => "its sessions",
     };
-    let (name, lines) = (&new.name, lines.join("\n  "));
+    let name = &new.name;
+    let lines = lines.join("\n  ");
     Some(format!("warning: {name} was replaced entirely, and {sessions} have ended:\n  {lines}"))
 }
 
@@ -25,7 +26,8 @@ type Settings = BTreeMap<String, String>;
 
 fn lines(old: &Settings, new: &Settings) -> Vec<String> {
     let line = |name: &String| {
-        let (before, after) = (old.get(name), new.get(name));
+        let before = old.get(name);
+        let after = new.get(name);
         let is_long = before.iter().chain(&after).any(|value| value.len() > MAX_VALUE_LEN);
         Some(match (before, after) {
             _ if before == after => return None,

@@ -30,7 +30,9 @@ pub(super) async fn id_token(
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?;
     let redirect_uri =
         format!("http://{}{}", listener.local_addr().map_err(bind_error)?, callback::PATH);
-    let (verifier, state, nonce) = (random()?, random()?, random()?);
+    let verifier = random()?;
+    let state = random()?;
+    let nonce = random()?;
     let query = Web::form(&[
         ("response_type", "code"),
         ("client_id", &provider.client_id),

@@ -61,7 +61,9 @@ fn describe(token: &str, now: Time) -> Option<String> {
         Some(end) => format!("expired {} ago", between(end, now)),
         None => "has no valid `exp`".to_owned(),
     };
-    let (issuer, audience, lifetime) = (text("iss"), text("aud"), lifetime.unwrap_or_default());
+    let issuer = text("iss");
+    let audience = text("aud");
+    let lifetime = lifetime.unwrap_or_default();
     let description = format!(
         "the JWT from issuer {issuer} for audience {audience} {age}{lifetime} and {expiry}"
     );

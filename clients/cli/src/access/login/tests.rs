@@ -54,7 +54,9 @@ impl MockProvider {
 }
 
 fn issuer(name: &str, url: &str) -> LoginIssuer {
-    let (name, url, client_id) = (name.to_owned(), url.to_owned(), "cli".to_owned());
+    let name = name.to_owned();
+    let url = url.to_owned();
+    let client_id = "cli".to_owned();
     LoginIssuer {
         client_secret: None,
         name,
@@ -102,7 +104,8 @@ async fn browser_login(
         let requested = fields(url.split_once('?').unwrap().1);
         let token = jwt::unsigned(&json!({"nonce": nonce.unwrap_or(&requested["nonce"])}));
         mock.lock().unwrap().responses.push_back(json!({"id_token": token}));
-        let (web, redirect_uri) = (Web::new(None).unwrap(), &requested["redirect_uri"]);
+        let web = Web::new(None).unwrap();
+        let redirect_uri = &requested["redirect_uri"];
         let address = Web::check(redirect_uri).unwrap().authority().unwrap().to_string();
         let _silent = TcpStream::connect(address).await.unwrap();
         assert_eq!(
@@ -150,7 +153,8 @@ async fn mismatched_or_denied_callback_is_rejected() {
 #[tokio::test]
 async fn device_flow_respects_interval_and_expiry() {
     let error = |error: &str| json!({"error": error});
-    let (pending, slow) = (|| error("authorization_pending"), || error("slow_down"));
+    let pending = || error("authorization_pending");
+    let slow = || error("slow_down");
     for (responses, expected_waits, end) in [
         (vec![pending(), slow(), json!({"id_token": "the token"})], &[2, 2, 7][..], "the token"),
         (vec![slow(), pending(), pending()], &[2, 7, 7], "the code expired"),

@@ -68,8 +68,11 @@ impl PolicySource {
         let left = before.rsplit('\n').next().unwrap_or_default();
         let column = left.chars().count() + 1;
         let escape = |text: &str| printable::line(&text.replace('\t', "    ")).into_owned();
-        let (left, right) = (escape(left), escape(after.lines().next().unwrap_or_default()));
-        let (name, message, gap) = (&self.name, printable::line(message), " ".repeat(left.width()));
+        let left = escape(left);
+        let right = escape(after.lines().next().unwrap_or_default());
+        let name = &self.name;
+        let message = printable::line(message);
+        let gap = " ".repeat(left.width());
         let _ = write!(out, "\n{name}:{line}:{column}: {message}\n  {left}{right}\n  {gap}^");
     }
 }

@@ -92,7 +92,8 @@ fn node_problems(node: &NodeStatus) -> Vec<String> {
         |part: &&str| part.starts_with("REPLACE THIS TOKEN") || part.starts_with("SHARED WITH");
     lines.extend(profile.filter(is_urgent).map(|part| format!("reports an HSM problem: {part}")));
     if let Some(storage) = node.storage.filter(|storage| storage.state != StorageState::Ok) {
-        let (state, free) = (storage.state, storage.free_bytes >> 20);
+        let state = storage.state;
+        let free = storage.free_bytes >> 20;
         lines.push(format!("is running out of disk space: {state}, {free} MiB free"));
     }
     if let Some(recovery) = &node.recovery {

@@ -197,7 +197,8 @@ fn irreplaceable_file_is_overwritten_in_place() {
     );
 
     let file = OpenOptions::new().write(true).open(&mounted).unwrap();
-    let (writer, end) = (BufWriter::new(file), FinishStep::InPlace { emptied: false });
+    let writer = BufWriter::new(file);
+    let end = FinishStep::InPlace { emptied: false };
     let mut target = OutputTarget { name: mounted.clone(), writer, end };
     assert!(
         target.overwrites_input(&metadata)

@@ -82,7 +82,8 @@ fn an_rsa_key_is_read_directly_or_after_the_suggested_command() {
     let folder = Folder::new();
     let spki = folder.run("openssl genrsa -out k 2048; openssl pkey -in k -pubout -outform DER");
     let pkcs1 = folder.run("openssl rsa -in k -traditional -outform DER");
-    let (mut jwk, numbers) = (json!({"kty": "RSA"}), parse_der(&pkcs1).unwrap().1);
+    let mut jwk = json!({"kty": "RSA"});
+    let numbers = parse_der(&pkcs1).unwrap().1;
     for (name, number) in "n e d p q dp dq qi".split(' ').zip(&numbers.as_sequence().unwrap()[1..])
     {
         jwk[name] = URL_SAFE_NO_PAD.encode(number.as_slice().unwrap()).into();

@@ -49,7 +49,8 @@ impl FileReplacement {
     }
 
     fn inherit(&self) -> io::Result<()> {
-        let (file, before) = (self.writer.get_ref(), &self.before);
+        let file = self.writer.get_ref();
+        let before = &self.before;
         let own = file.metadata()?;
         if (own.uid(), own.gid()) != (before.uid(), before.gid()) {
             fchown(file, Some(before.uid()), Some(before.gid()))?;

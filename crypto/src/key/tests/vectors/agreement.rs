@@ -35,7 +35,8 @@ fn ecdh_with_points_and_with_spki() {
 
 #[test]
 fn x25519() {
-    let (file, mut tally) = (xdh::TestName::X25519, Tally::default());
+    let file = xdh::TestName::X25519;
+    let mut tally = Tally::default();
     let groups = xdh::TestSet::load(file).unwrap().test_groups;
     for test in groups.iter().flat_map(|group| &group.tests) {
         let key = Key::import(Algorithm::X25519, &bytes(&test.private_key)).unwrap();

@@ -25,8 +25,8 @@ fn ml_dsa_verifies_and_both_libraries_give_the_same_answers() {
         for group in mldsa_verify::TestSet::load(file).unwrap().test_groups {
             let public = PublicKey::new(algorithm, group.pubkey.to_vec());
             for test in group.tests {
-                let (input, context) =
-                    (SigningInput::Message(&test.msg), or_empty(test.ctx.as_ref()));
+                let input = SigningInput::Message(&test.msg);
+                let context = or_empty(test.ctx.as_ref());
                 let is_valid =
                     public.verify(Scheme::MlDsa, input, context, Encoding::Raw, &test.sig);
                 tally.check(vector!(file, test), is_valid.then_some(()), ());
@@ -63,8 +63,8 @@ fn ml_dsa_signs_under_the_key_of_a_seed() {
             let public = PublicKey::new(algorithm, or_empty(group.pubkey.as_ref()).to_vec());
             for test in group.tests {
                 let Some(message) = &test.msg else { continue };
-                let (input, context) =
-                    (SigningInput::Message(message), or_empty(test.ctx.as_ref()));
+                let input = SigningInput::Message(message);
+                let context = or_empty(test.ctx.as_ref());
                 let verified = key.as_ref().and_then(|key| {
                     let signature = key.sign(Scheme::MlDsa, input, context, Encoding::Raw).ok()?;
                     Some(public.verify(Scheme::MlDsa, input, context, Encoding::Raw, &signature))

@@ -44,7 +44,8 @@ fn pkcs1_signatures() {
 
 #[test]
 fn pss_with_a_salt_as_long_as_the_digest_and_no_other() {
-    let (mut tally, mut unsupported) = (Tally::default(), 0);
+    let mut tally = Tally::default();
+    let mut unsupported = 0;
     for file in rsa_pss_verify::TestName::all() {
         for group in rsa_pss_verify::TestSet::load(file).unwrap().test_groups {
             let Some((algorithm, scheme)) = supported_scheme(group.key_size, "pss", group.hash)

@@ -49,7 +49,8 @@ fn ecdsa() {
 
 #[test]
 fn ed25519() {
-    let (file, mut tally) = (eddsa::TestName::Ed25519, Tally::default());
+    let file = eddsa::TestName::Ed25519;
+    let mut tally = Tally::default();
     for group in eddsa::TestSet::load(file).unwrap().test_groups {
         let public = PublicKey::new(Algorithm::Ed25519, group.key.pk.to_vec());
         assert_eq!(public.spki(), *group.der);

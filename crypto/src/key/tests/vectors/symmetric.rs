@@ -65,7 +65,8 @@ fn hmac_which_is_never_truncated() {
 
 #[test]
 fn hkdf_without_a_salt() {
-    let (file, mut tally) = (hkdf::TestName::HkdfSha256, Tally::default());
+    let file = hkdf::TestName::HkdfSha256;
+    let mut tally = Tally::default();
     let groups = hkdf::TestSet::load(file).unwrap().test_groups;
     for test in groups.iter().flat_map(|group| &group.tests) {
         // HMAC pads its key with zeros, so an all-zero salt is equivalent to no salt.

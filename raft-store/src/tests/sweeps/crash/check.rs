@@ -43,7 +43,8 @@ impl CrashChecker<'_> {
             entries.retain(|index, _| Some(*index) > purged);
             entries
         };
-        let (acknowledged, requested) = (remaining(self.acknowledged), remaining(self.requested));
+        let acknowledged = remaining(self.acknowledged);
+        let requested = remaining(self.requested);
         let partly = actual.iter().all(|(index, entry)| requested.get(index) == Some(entry))
             && acknowledged.iter().all(|(index, entry)| actual.get(index) == Some(entry));
         ensure(actual == acknowledged || actual == requested || partly, || {
@@ -76,7 +77,8 @@ impl CrashChecker<'_> {
         let entries = node.log.try_get_log_entries(..).await.map_err(error_text)?;
         let mut actual = BTreeMap::new();
         for read in entries {
-            let (index, term) = (read.log_id.index(), **read.log_id.committed_leader_id());
+            let index = read.log_id.index();
+            let term = **read.log_id.committed_leader_id();
             let known = [&self.acknowledged.entries, &self.requested.entries];
             let number = known.iter().find_map(|entries| {
                 let (_, number) = entries.get(&index).filter(|(known, _)| *known == term)?;

@@ -142,7 +142,8 @@ pub(super) struct HistoryRunner<'a> {
 
 impl<'a> HistoryRunner<'a> {
     pub(super) fn new(reference: &'a ReferenceRun, config: Config) -> Self {
-        let (acknowledged, requested) = (StorageModel::default(), StorageModel::default());
+        let acknowledged = StorageModel::default();
+        let requested = StorageModel::default();
         Self { reference, config, node: None, acknowledged, requested, step: Step::Create }
     }
 
@@ -212,8 +213,8 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn append(&mut self, count: u64) -> Result<(), String> {
-        let (model, node) =
-            (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
+        let model = &mut self.requested;
+        let node = self.node.as_mut().ok_or("the storage is closed")?;
         if model.next() + count > ENTRIES_MAX || model.next() > model.committed {
             return Ok(());
         }
@@ -229,8 +230,8 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn install(&mut self) -> Result<(), String> {
-        let (model, node) =
-            (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
+        let model = &mut self.requested;
+        let node = self.node.as_mut().ok_or("the storage is closed")?;
         let Some((index, (meta, bytes))) =
             self.reference.leader_snapshots.range(model.next()..).next()
         else {

@@ -45,7 +45,8 @@ pub(super) enum Verdict {
 /// Classifies a file in the data directory. Panics on an unknown file, so that no new kind goes
 /// untested.
 pub(super) fn kind(path: &Path) -> &'static str {
-    let (name, text) = (path.file_name().unwrap_or_default(), path.to_string_lossy());
+    let name = path.file_name().unwrap_or_default();
+    let text = path.to_string_lossy();
     let name = name.to_str().expect("file names are UTF-8");
     match name {
         "LOCK" => "lock",

@@ -128,7 +128,8 @@ impl CorruptionFixture {
         for command in [switch_format(model::AUDIT_FORMAT), begin_audit(8)] {
             replicas[0].propose(command, test_deadline()).await.expect("the proposal commits");
         }
-        let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
+        let mut next = 1;
+        let keys = size("SWEEP_KEYS", 300);
         write(&replicas[0], &mut next, keys, 0).await;
         wait_until("the node catches up", || caught_up(&replicas[2], &replicas[0])).await;
         drop(replicas);
@@ -139,7 +140,8 @@ impl CorruptionFixture {
 
         // Make the saved copy of the member's directory stale: cast new votes, build new snapshots,
         // and purge the log past the copy's state.
-        let (first, second) = (cluster.replica(1), cluster.replica(2));
+        let first = cluster.replica(1);
+        let second = cluster.replica(2);
         first.transfer_leader(NodeId(2), test_deadline()).await.expect("leadership is transferred");
         wait_until("node 2 is leader", || second.status().role == Role::Leader).await;
         second
@@ -226,7 +228,8 @@ impl CorruptionFixture {
     pub(super) fn damage(&self, case: &CorruptionCase) {
         self.restore();
         let dir = self.cluster.dir(VICTIM);
-        let (path, stale_copy) = (dir.join(&case.path), self.stale_copy.join(&case.path));
+        let path = dir.join(&case.path);
+        let stale_copy = self.stale_copy.join(&case.path);
         let change = |change: &dyn Fn(&mut Vec<u8>)| {
             let mut bytes = fs::read(&path).expect("read succeeds");
             change(&mut bytes);
@@ -371,8 +374,8 @@ impl CorruptionFixture {
         deadline: Instant,
     ) -> Option<Option<String>> {
         while Instant::now() < deadline {
-            let (victim_digest, leader_digest) =
-                (victim.status().state_digest, self.leader.status().state_digest);
+            let victim_digest = victim.status().state_digest;
+            let leader_digest = self.leader.status().state_digest;
             if victim_digest.index == leader_digest.index {
                 let expected = records(&self.leader).expect("read succeeds");
                 // Lookups use the Bloom filters, which scans do not.
@@ -396,7 +399,8 @@ impl CorruptionFixture {
                         .iter()
                         .zip(&expected)
                         .position(|(actual, expected)| actual != expected);
-                    let (count, of) = (actual.len(), expected.len());
+                    let count = actual.len();
+                    let of = expected.len();
                     Some(format!("{count} of {of} records, first difference at {other:?}"))
                 } else {
                     None

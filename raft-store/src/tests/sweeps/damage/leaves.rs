@@ -10,7 +10,8 @@ pub(super) fn verify_and_repair(own: &AuditFiles, leader: &AuditFiles) -> Result
     let all: Vec<LeafBatch> = leader.batches(leader.retained_range()).map(Result::unwrap).collect();
     let leaves: Vec<_> = all.iter().flat_map(LeafBatch::leaves).collect();
     let unserved = || {
-        let (mut next, mut unserved) = (0, Vec::new());
+        let mut next = 0;
+        let mut unserved = Vec::new();
         while next < leader.retained_range().end {
             let Ok(batch) = own.read_batch(next) else {
                 unserved.push(next);
@@ -26,7 +27,8 @@ pub(super) fn verify_and_repair(own: &AuditFiles, leader: &AuditFiles) -> Result
         }
         Ok(unserved)
     };
-    let (missing, holes) = (unserved()?, own.holes(own.retained_range()));
+    let missing = unserved()?;
+    let holes = own.holes(own.retained_range());
     if !holes.iter().cloned().flatten().eq(missing.iter().copied()) {
         return Err(format!("leaves {missing:?} are missing, but {holes:?} are reported"));
     }

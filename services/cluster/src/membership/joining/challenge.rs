@@ -79,7 +79,8 @@ impl UnwrapChallenges {
                 "expected one wrapped KEK for each of the two recipients".into(),
             ))
         })?;
-        let (canary, expires_at) = (pending.canary, Instant::now() + TTL);
+        let canary = pending.canary;
+        let expires_at = Instant::now() + TTL;
         let expected = transcript(id, joiner);
         let pending = PendingChallenge { share: own, canary: canary.clone(), expected, expires_at };
         self.lock_with_capacity()?.insert(id, pending);
@@ -128,7 +129,8 @@ impl UnwrapChallenges {
     /// Locks the outstanding challenges and drops expired ones. Fails if there is no room for
     /// another.
     fn lock_with_capacity(&self) -> Result<MutexGuard<'_, PendingChallenges>, Error> {
-        let (mut open, now) = (lock(&self.open), Instant::now());
+        let mut open = lock(&self.open);
+        let now = Instant::now();
         open.retain(|_, pending| pending.expires_at > now);
         if open.len() >= MAX_PENDING_CHALLENGES {
             return Err(Error::RateLimited("too many nodes ask to join at once".into()));

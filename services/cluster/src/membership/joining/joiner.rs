@@ -204,7 +204,8 @@ impl JoinClient<'_> {
         let mut response = send_request(&server, &request, deadline).await?;
         if let JoinResponse::Challenge(challenge) = response {
             let sealed = challenge::respond(self.slot, &challenge, &self.identity()).await?;
-            let (apply, challenge) = (self.application(), challenge.id);
+            let apply = self.application();
+            let challenge = challenge.id;
             let request =
                 JoinRequest::Prove(Box::new(ChallengeResponse { apply, challenge, sealed }));
             response = send_request(&server, &request, deadline).await?;

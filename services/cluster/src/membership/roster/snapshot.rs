@@ -60,7 +60,8 @@ impl StoredMembers {
         }
         let before = view::successions(records)?.pop();
         let first = revision.map(|_| before.map_or(NodeId(0), |before| before.node));
-        let (members, links) = (view::members(records)?, view::operators_links(records)?);
+        let members = view::members(records)?;
+        let links = view::operators_links(records)?;
         Ok(Some(Self { revision, first, members, links }))
     }
 

@@ -88,7 +88,8 @@ fn signed_operator_change_updates_the_trusted_members() {
     use trust::{MemberStatement, Operators, OperatorsStatement, Signature};
     let (old, pinned) = operators(1, 1);
     let (new, after) = operators(2, 2);
-    let (one, two) = (member(&statement(1), &[&old[0]]), member(&statement(2), &[&old[0]]));
+    let one = member(&statement(1), &[&old[0]]);
+    let two = member(&statement(2), &[&old[0]]);
     let three = member(&statement(3), &[&new[0], &new[1]]);
     let roster = Roster::new(NodeId(1), pinned.clone(), vec![one.clone(), two]);
     let link = |after: &Operators, signers: &[&crypto::sign::OperatorKey]| {
@@ -96,7 +97,8 @@ fn signed_operator_change_updates_the_trusted_members() {
             MemberStatement::ENDORSEMENT_LABEL,
             &one.statement,
         )];
-        let (lineage, before) = (pinned.lineage, pinned.operators.clone());
+        let lineage = pinned.lineage;
+        let before = pinned.operators.clone();
         let after = after.clone();
         let statement =
             OperatorsStatement { lineage, number: 1, before, after, vouched }.to_bytes();
@@ -108,7 +110,8 @@ fn signed_operator_change_updates_the_trusted_members() {
     };
     roster.introduce(std::slice::from_ref(&three));
     assert_eq!(nodes(&roster.peers()), [1, 2], "node 3's signers are not operators yet");
-    let (a, b) = (&new[0], &new[1]);
+    let a = &new[0];
+    let b = &new[1];
     for few in [&[a, b][..], &[&old[0], a], &[&old[0]]] {
         roster.apply_operator_changes(&[link(&after.operators, few)]);
         assert_eq!(roster.pinned().number, 0);

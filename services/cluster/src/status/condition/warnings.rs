@@ -87,7 +87,8 @@ impl Default for Warnings {
 impl Warnings {
     /// Raises or clears a warning based on the result of a check. Only changes are logged.
     pub fn report<E: Display>(&self, kind: WarningKind, result: Result<(), E>) {
-        let (mut all, setting) = (lock(&self.0), kind.word());
+        let mut all = lock(&self.0);
+        let setting = kind.word();
         let before = all.get(setting);
         match result.map_err(|why| why.to_string()) {
             Err(why) if before != Some(&why) => {

@@ -326,7 +326,9 @@ fn find_certifier(
 /// Checks that each certificate is a CA's, is valid now and was issued by the next one. Returns the
 /// earliest expiry.
 fn check_external_chain(chain: &[u8], now: Time) -> Result<Time, Error> {
-    let (mut rest, mut issued, mut not_after) = (chain, None, u64::MAX);
+    let mut rest = chain;
+    let mut issued = None;
+    let mut not_after = u64::MAX;
     for position in 1.. {
         let invalid =
             |reason| invalid_certificate(&format!("certificate {position} of the chain {reason}"));

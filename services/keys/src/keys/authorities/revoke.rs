@@ -31,7 +31,8 @@ impl KeyService {
                 let stored = self.local.read(|view| view::revocation(view, key, serial))?;
                 let (at, reason) =
                     stored.map_or((self.local.now(), reason), |stored| (stored.at, stored.reason));
-                let (key_id, serial) = (key.to_string(), serial.to_string());
+                let key_id = key.to_string();
+                let serial = serial.to_string();
                 Ok(messages::RevokedCertificate {
                     key_id,
                     serial,

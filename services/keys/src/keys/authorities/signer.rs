@@ -57,7 +57,8 @@ impl Signer {
 
     /// Fails if a certificate in the chain allows no further CA below this one.
     pub(super) fn check_path_length(&self) -> Result<(), Error> {
-        let (mut rest, mut below) = (&self.chain[..], 1);
+        let mut rest = &self.chain[..];
+        let mut below = 1;
         while let Some((certificate, more)) = CertificateFacts::parse(rest) {
             if certificate.path_length.is_some_and(|max| max < below) {
                 let message = format!("the chain of the CA {} allows no further CA", self.ca.name);

@@ -35,7 +35,8 @@ impl KeyService {
                 );
                 return Err(Error::invalid_field("alias", message));
             }
-            let (namespace, new) = (&authz.request().namespace, load_key(authz, key)?);
+            let namespace = &authz.request().namespace;
+            let new = load_key(authz, key)?;
             let before = match (view::alias(authz, namespace, name)?, condition) {
                 (None, AliasCondition::Present) => return Err(alias_not_found(name)),
                 (Some(before), AliasCondition::Any | AliasCondition::Present) => before,
@@ -107,10 +108,12 @@ impl KeyService {
         has_key_names: bool,
         page: &Page,
     ) -> Result<ReadResponse<(Vec<values::Alias>, Option<String>)>, Error> {
-        let (after, limit) = (page.after.as_deref(), page.size + 1);
+        let after = page.after.as_deref();
+        let limit = page.size + 1;
         let read = |authz: &AuthorizationContext<'_>| {
             let namespace = &authz.request().namespace;
-            let (mut found, mut scanned_to) = (Vec::new(), None);
+            let mut found = Vec::new();
+            let mut scanned_to = None;
             if let Some(key) = key {
                 let key = load_key(authz, key)?;
                 for name in view::alias_names(authz, key.id)? {

@@ -122,8 +122,8 @@ impl KeyService {
                     )
                 }
             };
-            let (backup, mut pending) =
-                ([&head[..], &body].concat(), PendingResult::with_capacity(1));
+            let backup = [&head[..], &body].concat();
+            let mut pending = PendingResult::with_capacity(1);
             check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
             pending.push(Ok(backup), None, None, 0);
             Ok(pending)
@@ -138,10 +138,13 @@ impl KeyService {
         mut key: Key,
         stored: Vec<KeyVersion>,
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
-        let (shared, local) = (Arc::new(key.clone()), &self.local);
-        let (mut versions, mut materials) = (Vec::new(), Vec::new());
+        let shared = Arc::new(key.clone());
+        let local = &self.local;
+        let mut versions = Vec::new();
+        let mut materials = Vec::new();
         for mut stored in stored {
-            let (version, mut length) = (stored.version, 0);
+            let version = stored.version;
+            let mut length = 0;
             if let Some(wrapped) = stored.wrapped.take() {
                 let usable = UsableVersion {
                     key: Arc::clone(&shared),

@@ -204,7 +204,8 @@ impl KeyService {
         key: &Key,
         fingerprint: [u8; 32],
     ) -> Result<Option<(Version, bool)>, Error> {
-        let (mut after, mut matching) = (None, None);
+        let mut after = None;
+        let mut matching = None;
         loop {
             let page =
                 self.local.read(|view| view::versions(view, key.id, after, VERSION_BATCH_SIZE))?;

@@ -59,7 +59,8 @@ impl KeyService {
         &self,
         query: IndexQuery,
     ) -> Result<(Vec<ListPosition>, KeyCounts), Error> {
-        let (keys, local) = (self.index.clone(), self.local.clone());
+        let keys = self.index.clone();
+        let local = self.local.clone();
         let found = tokio::task::spawn_blocking(move || keys.find(&local, &query));
         found.await.map_err(|error| Error::Internal(error.to_string()))?
     }
@@ -73,7 +74,8 @@ fn scan_by_name(
     filter: &KeyFilter,
     page: &Page,
 ) -> Result<Option<KeyPage>, Error> {
-    let (mut matching, mut after) = (Vec::new(), page.after.clone());
+    let mut matching = Vec::new();
+    let mut after = page.after.clone();
     for _ in 0..SCAN_LIMIT.div_ceil(page.size + 1) {
         let chunk = view::keys(authz, namespace, after.as_deref(), page.size + 1)?;
         let is_last = chunk.len() <= page.size;

@@ -65,7 +65,8 @@ impl KeyService {
     /// Adds the next version of each published key that rotates soon, so that it appears in the
     /// JWKS before it signs.
     async fn stage_upcoming(&self, now: Time) -> Result<(), Error> {
-        let (local, horizon) = (&self.local, now.plus(STAGING_LEAD));
+        let local = &self.local;
+        let horizon = now.plus(STAGING_LEAD);
         if local.state_format()? < STAGING_FORMAT {
             return Ok(());
         }

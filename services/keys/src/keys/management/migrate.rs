@@ -65,7 +65,8 @@ impl KeyService {
         };
         let latest = existing.as_ref().map_or(Version(0), Key::latest);
         let mut transit = source.properties(existing.as_ref());
-        let (lineage, mut versions) = (self.lineage_key(request.deadline).await?, Vec::new());
+        let lineage = self.lineage_key(request.deadline).await?;
+        let mut versions = Vec::new();
         let mut destroy_before = None;
         for (version, given) in (source.first_version.0..).map(Version).zip(&source.versions) {
             let now = self.local.now();

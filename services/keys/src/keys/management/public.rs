@@ -48,7 +48,8 @@ impl KeyService {
     pub fn published(&self, namespace: &Namespace) -> Result<Vec<PublicVersion>, Error> {
         let is_trusted =
             |state: State| state.allows(Operation::ShowPublicKey) && state != State::Compromised;
-        let (now, mut public_keys) = (self.local.now(), Vec::new());
+        let now = self.local.now();
+        let mut public_keys = Vec::new();
         self.local.read(|view| {
             let keys = view::published(view, namespace)?.into_iter().map(|key| key.as_of(now));
             for key in keys.filter(|key| is_trusted(key.state.kind())) {
@@ -79,7 +80,8 @@ pub(crate) fn check_public(key: &Key) -> Result<(), Error> {
 }
 
 pub(super) fn public(key: &Key, stored: &KeyVersion, now: Time) -> Result<PublicVersion, Error> {
-    let (state, version) = (state_at(stored, now), stored.version);
+    let state = state_at(stored, now);
+    let version = stored.version;
     let wrapped = stored.wrapped.as_ref().filter(|_| state.allows(Operation::ShowPublicKey));
     let error = || Error::wrong_version_state(version, state);
     let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(error)?)?.raw().to_vec();

@@ -54,7 +54,8 @@ impl KeyDetails {
         let material_expires_at =
             primary.transpose()?.flatten().and_then(|it| it.material_expires_at());
         let usage = view::key_usage(records, key.id)?;
-        let (aliases, tags) = (view::alias_names(records, key.id)?, view::tags(records, key.id)?);
+        let aliases = view::alias_names(records, key.id)?;
+        let tags = view::tags(records, key.id)?;
         let warnings = Vec::new();
         Ok(Self {
             key,

@@ -88,7 +88,8 @@ impl KeyService {
         let (permit, (public, epoch)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
         let id = self.local.environment().random_key_id()?;
-        let (binding, mut transit) = (self.first_binding(id, new), *transit);
+        let binding = self.first_binding(id, new);
+        let mut transit = *transit;
         let version = match (import, public, transit.mac_key_bytes) {
             (Some(import), ..) => {
                 let material = self.unwrap_import(request, new.algorithm, import).await?;
@@ -129,7 +130,8 @@ impl KeyService {
         name: &KeyName,
     ) -> Result<ReadResponse<TransitKey>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (key, scope) = (load_key(authz, name)?, &authz.resource().scope);
+            let key = load_key(authz, name)?;
+            let scope = &authz.resource().scope;
             let shows_public = key.algorithm.has_public_key()
                 && !key.traits.is_derived()
                 && key.state.kind().allows(Operation::ShowPublicKey)
@@ -221,8 +223,8 @@ impl TransitConfig {
             Edit::Keep => key.lifecycle.protect_from,
             edit @ (Edit::Clear | Edit::Set(_)) => edit.value(),
         };
-        let (latest, available) =
-            (key.primary, key.lifecycle.transit.min_available.unwrap_or(Version::FIRST));
+        let latest = key.primary;
+        let available = key.lifecycle.transit.min_available.unwrap_or(Version::FIRST);
         let problem = match encryption {
             _ if decryption > latest => {
                 format!(

@@ -38,10 +38,8 @@ impl KeyService {
         let period = self.local.now().0 / PERIOD.0;
         if self.wrapping_key_of(&request.namespace, period)?.is_none() {
             let name = Key::wrapping_key_name(&request.namespace, period);
-            let (new, id) = (
-                NewKey::plain(name, ALGORITHM, Purpose::Wrap),
-                self.local.environment().random_key_id()?,
-            );
+            let new = NewKey::plain(name, ALGORITHM, Purpose::Wrap);
+            let id = self.local.environment().random_key_id()?;
             let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
             let change = CreateExpiringSystemKey(key, Time((period + 2) * PERIOD.0));
             match self.system.propose(change, request.deadline).await? {

@@ -75,8 +75,8 @@ impl KeyObject {
             }
         };
         let deactivation = earliest(life.deactivate_at, State::Deactivated);
-        let (stored, usage) =
-            (view::key_attributes(records, key.id)?, view::key_usage(records, key.id)?);
+        let stored = view::key_attributes(records, key.id)?;
+        let usage = view::key_usage(records, key.id)?;
         Ok(Self { key, stored, usage, activation, deactivation, may_fetch: false })
     }
 
@@ -185,7 +185,8 @@ impl KeyService {
         page: &Page,
     ) -> Result<ReadResponse<(Vec<KeyObject>, Option<String>)>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (namespace, after) = (&authz.request().namespace, page.after.as_deref());
+            let namespace = &authz.request().namespace;
+            let after = page.after.as_deref();
             let mut keys = match attributes.first() {
                 None => view::keys(authz, namespace, after, page.size)?,
                 Some(first) => {

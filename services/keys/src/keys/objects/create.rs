@@ -160,7 +160,8 @@ impl KeyService {
         };
         let ObjectTemplate { algorithm, purpose, properties, attributes, life, replaces } =
             template.clone();
-        let (lineage, version) = (self.local.lineage(), Version::FIRST);
+        let lineage = self.local.lineage();
+        let version = Version::FIRST;
         let binding = KeyBinding {
             lineage,
             key: id,

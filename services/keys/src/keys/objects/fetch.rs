@@ -96,11 +96,12 @@ impl KeyService {
         };
         let deadline = request.deadline;
         let compute = |permit: Permit<ExportKeys>, (usable, description, under): Fetchable| async move {
-            let (mut key_access, algorithm) =
-                (self.key_access(permit, deadline), usable.key.algorithm);
+            let mut key_access = self.key_access(permit, deadline);
+            let algorithm = usable.key.algorithm;
             let key = key_access.material(&usable).await?;
             let plain = encode(&key, options.is_traditional)?;
-            let (bytes, under) = (plain.len(), under.as_ref().map(|candidates| &candidates[0]));
+            let bytes = plain.len();
+            let under = under.as_ref().map(|candidates| &candidates[0]);
             let material = match under.zip(options.wrapping.clone()) {
                 None => FetchedMaterial::Plain(plain),
                 Some((under, KeyWrapping { mut cipher, is_ttlv, .. })) => {
@@ -180,7 +181,8 @@ fn fetchable_version(
     if !is_fetchable(key.state.kind()) {
         return Err(Error::wrong_key_state(key.state));
     }
-    let (version, stored) = (key.primary, load_version(authz, key, key.primary)?);
+    let version = key.primary;
+    let stored = load_version(authz, key, key.primary)?;
     let state = state_at(&stored, authz.now());
     authz.expire_at(stored.material_expires_at().filter(|at| *at > authz.now()));
     let wrapped = stored.wrapped.filter(|_| is_fetchable(state));

@@ -154,7 +154,8 @@ impl KeyService {
         page: &Page,
     ) -> Result<ReadResponse<(Vec<StoredChain>, Option<String>)>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (key, mut chains) = (load_key(authz, name)?, Vec::new());
+            let key = load_key(authz, name)?;
+            let mut chains = Vec::new();
             let mut after = version_after(page)?.unwrap_or(Version(0));
             while let Some((version, der)) = view::next_chain(authz, key.id, after)? {
                 if chains.len() == page.size.min(CHAINS_PER_PAGE) {

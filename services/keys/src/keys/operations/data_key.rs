@@ -106,7 +106,8 @@ impl KeyService {
         let pair = &generated;
         let deadline = request.deadline;
         let compute = |permit: Permit<UseKeys>, candidates: CandidateVersions| async move {
-            let (usable, mut pending) = (&candidates[0], PendingResult::with_capacity(1));
+            let usable = &candidates[0];
+            let mut pending = PendingResult::with_capacity(1);
             let key = self.key_access(permit, deadline).material(usable).await?;
             let pair = pair.get_or_try_init(|| self.unwrapper.generate(algorithm)).await?;
             let private = pair.export(KeyFormat::Pkcs8).ok_or_else(|| {
@@ -115,7 +116,8 @@ impl KeyService {
                     format!("`algorithm`: {algorithm} keys cannot be encoded as PKCS#8"),
                 )
             })?;
-            let (bytes, public_key) = (private.len(), pair.public().map_err(internal)?.spki());
+            let bytes = private.len();
+            let public_key = pair.public().map_err(internal)?.spki();
             let output = OperationOutput {
                 public_key,
                 ..encrypt_data_key(usable, &key, (aad, &[]), private)?

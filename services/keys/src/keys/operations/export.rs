@@ -71,7 +71,8 @@ impl KeyService {
         };
         request.progress.approval.details = item.approval_details(protection);
         let read = |authz: &AuthorizationContext<'_>| {
-            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
+            let key = load_shared_key(authz, name)?;
+            let finder = VersionFinder::new(authz);
             check_export(authz, &key, protection)?;
             let selector = VersionSelector {
                 accepts_compromised: item.accept_compromised,
@@ -97,9 +98,10 @@ impl KeyService {
             CandidateVersions,
             Option<(CandidateVersions, Scheme)>,
         )| async move {
-            let (mut key_access, mut pending) =
-                (self.key_access(permit, deadline), PendingResult::with_capacity(1));
-            let (usable, algorithm) = (&candidates[0], candidates[0].key.algorithm);
+            let mut key_access = self.key_access(permit, deadline);
+            let mut pending = PendingResult::with_capacity(1);
+            let usable = &candidates[0];
+            let algorithm = candidates[0].key.algorithm;
             let default_format =
                 if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
             let format = item.format.unwrap_or(default_format);
@@ -123,7 +125,8 @@ impl KeyService {
                     bytes,
                 ),
                 Some((under, scheme)) => {
-                    let (under, job) = (&under[0], WrapItem { material, scheme: Some(scheme) });
+                    let under = &under[0];
+                    let job = WrapItem { material, scheme: Some(scheme) };
                     let wrapped = job.run(under, &*key_access.material(under).await?);
                     pending.push(
                         wrapped.map(|it| it.with_version(under)),

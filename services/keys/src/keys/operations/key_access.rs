@@ -77,7 +77,8 @@ impl KeyAccess<'_> {
         if let Some(key) = cache.get(usable.key.id, usable.version) {
             return Ok(key);
         }
-        let (generation, algorithm) = (cache.generation(), usable.key.algorithm);
+        let generation = cache.generation();
+        let algorithm = usable.key.algorithm;
         let stored = Box::pin(self.unwrap_in_hsm(usable)).await?;
         let key = if usable.is_migrated() {
             Key::from_migrated(algorithm, &stored)

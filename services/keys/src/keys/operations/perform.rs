@@ -69,7 +69,8 @@ impl OperationOutput {
     }
 
     pub(crate) fn with_version(self, usable: &UsableVersion) -> VersionedOutput {
-        let (key, version) = (usable.key.name.to_string(), usable.version);
+        let key = usable.key.name.to_string();
+        let version = usable.version;
         VersionedOutput { output: self, key, version, is_compromised: usable.is_compromised }
     }
 }
@@ -113,7 +114,8 @@ impl KeyService {
         let bytes = items.iter().map(|item| item.bytes()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
-            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
+            let key = load_shared_key(authz, name)?;
+            let finder = VersionFinder::new(authz);
             items[0].check_access(authz, &key)?;
             // If the key or its primary version does not allow this operation at all, fail the
             // whole request instead of each batch item separately.
@@ -178,8 +180,8 @@ impl KeyAccess<'_> {
                 }
             };
             let (usable, output) = self.run(*item, &candidates).await?;
-            let (result, id) =
-                (output.map(|output| output.with_version(usable)), Some(usable.id()));
+            let result = output.map(|output| output.with_version(usable));
+            let id = Some(usable.id());
             if item.key_use().operation() == Operation::Protect {
                 pending.push(result, None, id, item.bytes());
             } else {

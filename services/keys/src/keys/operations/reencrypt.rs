@@ -50,7 +50,8 @@ impl KeyService {
         let bytes = items.iter().map(|item| item.from.ciphertext.len()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
-            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
+            let key = load_shared_key(authz, name)?;
+            let finder = VersionFinder::new(authz);
             collect_items(
                 request,
                 items.iter().map(|item| item.find_versions(&finder, request, &key)),
@@ -60,8 +61,8 @@ impl KeyService {
         let compute =
             |permit: Permit<UseKeys>,
              candidates: Vec<Result<(CandidateVersions, CandidateVersions), Error>>| async move {
-                let (mut key_access, mut pending) =
-                    (self.key_access(permit, deadline), PendingResult::with_capacity(items.len()));
+                let mut key_access = self.key_access(permit, deadline);
+                let mut pending = PendingResult::with_capacity(items.len());
                 for (item, candidates) in items.iter().zip(candidates) {
                     match candidates {
                         Ok((from, to)) => {

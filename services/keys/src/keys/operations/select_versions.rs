@@ -135,7 +135,8 @@ impl<'a> VersionFinder<'a> {
         if selector.version.is_some() || !selector.tries_all {
             return Ok([one(selector.version.unwrap_or(key.primary))?].into());
         }
-        let (oldest, latest) = (key.decrypt_from().0, key.latest().0);
+        let oldest = key.decrypt_from().0;
+        let latest = key.latest().0;
         if latest.saturating_sub(oldest) >= TRIED_VERSIONS_MAX {
             return Err(Error::Invalid(format!(
                 "the key has more than {TRIED_VERSIONS_MAX} versions to try: name one in `version`"

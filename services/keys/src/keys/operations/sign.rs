@@ -140,7 +140,8 @@ impl OperationItem for SignItem {
                 return Err(Error::UnsupportedForKey(error));
             }
             (Signable::Digest(digest), Some(hash)) if digest.len() != hash.bytes() => {
-                let (actual, expected) = (digest.len(), hash.bytes());
+                let actual = digest.len();
+                let expected = hash.bytes();
                 let error = format!(
                     "`digest` has {actual} bytes, but {scheme} needs a {hash} digest of \
                          {expected} bytes"

@@ -64,8 +64,10 @@ impl UsedNonces {
 
 #[test]
 fn a_nonce_works_once_for_one_leader_and_a_limited_time() {
-    let (used, now) = (UsedNonces::default(), Time(1_000_000));
-    let (first, second) = (OperationId([1; 16]), OperationId([2; 16]));
+    let used = UsedNonces::default();
+    let now = Time(1_000_000);
+    let first = OperationId([1; 16]);
+    let second = OperationId([2; 16]);
     let nonce = new_nonce(7, now, [9; 16]);
     assert!(!used.accept(&nonce, (8, now), first));
     assert!(!used.accept(&nonce, (7, now.plus(LIFETIME).plus(Span(1))), first));
