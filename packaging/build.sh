@@ -1,9 +1,11 @@
 #!/bin/bash
-# Packages a `strongroom` binary that cargo-auditable built, and the PKCS#11 library in the same folder.
+# Packages a `strongroom` binary that cargo-auditable built, the PKCS#11 library in the same folder, and the site
+# of `cargo xtask book`.
 # `cargo xtask dist` runs this with its tools on the path.
 set -euo pipefail
 binary=$(realpath "$1")
-out=$(realpath "$2")
+manual=$(realpath "$2")
+out=$(realpath "$3")
 cd "$(dirname "$0")/.."
 umask 022
 version=$("$binary" --version | cut -d ' ' -f 2)
@@ -23,6 +25,7 @@ install -D -m 644 -t "$usr/share/strongroom/kubernetes" packaging/kubernetes/*
 install -D -m 644 -t "$usr/share/strongroom/monitoring" helm/strongroom/alerts.yaml helm/dashboard.json
 install -D -m 644 -t "$doc" README.md CHANGELOG.md
 cp -R docs "$doc"
+cp -R "$manual" "$doc/html"
 install -m 644 LICENSE "$doc/copyright"
 mkdir "$doc/licenses"
 docker/notices.sh "$doc/licenses"

@@ -27,7 +27,7 @@ for method in deb tarball; do
         in_root sh -ec "$(block docs/operating/deploy.md Packages | grep -v '^apt')"
     fi
     for file in share/man/man1/strongroom-k8s-kms.1.gz share/bash-completion/completions/strongroom \
-        share/doc/strongroom/copyright share/strongroom/kubernetes/encryption-configuration.yaml \
+        share/doc/strongroom/{copyright,html/index.html} share/strongroom/kubernetes/encryption-configuration.yaml \
         share/strongroom/monitoring/{alerts.yaml,dashboard.json}; do
         [ -s "$root$prefix/$file" ] || fail "the $method lacks $file"
     done

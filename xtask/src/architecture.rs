@@ -10,16 +10,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::shell::{Failure, Outcome, program, read, root};
+use crate::shell::{Failure, Outcome, repository_files, root};
 
 /// The text of each Rust file, keyed by its path relative to the root of the checkout.
 type Sources = BTreeMap<String, String>;
 
 pub(crate) fn check() -> Outcome {
-    let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
-    let mut files: Vec<_> = read(&mut program("git", &list))?.lines().map(str::to_owned).collect();
-    files.retain(|file| root().join(file).is_file());
-
+    let files = repository_files()?;
     let mut findings = dependencies::findings(&dependencies::of_workspace()?);
     let mut sources = Sources::new();
     let with_extension = |extension: &'static str| {

@@ -5,13 +5,14 @@ use std::thread;
 use std::time::Instant;
 
 use crate::shell::{Failure, Outcome, cargo, on_path, program, root, run};
-use crate::{architecture, code_size, porcupine, tools};
+use crate::{architecture, book, code_size, porcupine, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
-const CHECKS: [Step; 11] = [
+const CHECKS: [Step; 12] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
     ("architecture", architecture::check),
+    ("book", || book::build().map(drop)),
     ("clippy", || {
         run(&mut cargo(&["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))
     }),

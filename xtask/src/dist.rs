@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::build::target_directory;
 use crate::shell::{Outcome, cargo, program, root, run};
-use crate::tools;
+use crate::{book, tools};
 
 /// Builds the files into `target/dist`, replacing its content, and returns that folder.
 pub(crate) fn dist() -> Outcome<PathBuf> {
@@ -14,6 +14,8 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
         tools::venv_of("venv-dist", &["helm/requirements.txt", "packaging/requirements.txt"])?;
     let [auditable, sbom] = tools::sbom_tools()?;
     let path = tools::path_with(&[auditable, sbom, python])?;
+
+    let manual = book::build()?;
 
     println!("The last step, link-time optimization, prints nothing for up to 20 minutes.");
     // cargo-auditable embeds the list of crates in the binary, for the SBOM and for scanners.
@@ -29,7 +31,7 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
     }
     fs::create_dir(&out)?;
     let mut package = program(root().join("packaging/build.sh"), &[]);
-    run(package.arg(target.join("lto/strongroom")).arg(&out).env("PATH", path))?;
+    run(package.arg(target.join("lto/strongroom")).arg(manual).arg(&out).env("PATH", path))?;
     println!("The files are in {}", out.display());
     Ok(out)
 }

@@ -1,5 +1,5 @@
 //! The project's own commands: `cargo xtask check`, `fix`, `test`, `chaos`, `bugs`, `fuzz`,
-//! `measure` and `dist`.
+//! `measure`, `book` and `dist`.
 //!
 //! Each command installs the programs that it needs and no others, into a cache folder or as
 //! system packages, and prints what it installs.
@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod architecture;
+mod book;
 mod bugs;
 mod build;
 mod chaos;
@@ -40,8 +41,8 @@ struct Arguments {
 enum Command {
     /// Runs all static checks without changing any file
     Check {
-        /// Only these steps: fmt, architecture, clippy, deny, doc, size, packaging, monitoring, python,
-        /// javascript, go
+        /// Only these steps: fmt, architecture, book, clippy, deny, doc, size, packaging, monitoring,
+        /// python, javascript, go
         steps: Vec<String>,
     },
     /// Applies clippy's suggestions and formats the code
@@ -83,6 +84,8 @@ enum Command {
         /// NAME=VALUE
         sizes: Vec<String>,
     },
+    /// Builds the manual as a searchable site into target/book, and checks its links
+    Book,
     /// Builds the files of a release into target/dist: a tarball, a Debian package, the Helm chart,
     /// the Python wheel, an SBOM and checksums
     Dist,
@@ -100,6 +103,7 @@ fn main() -> ExitCode {
             measure::measure(&name, &sizes)
         }
         Command::Measure { .. } => measure::list(),
+        Command::Book => book::build().map(drop),
         Command::Dist => dist::dist().map(drop),
     };
     match outcome {

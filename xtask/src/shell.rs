@@ -94,6 +94,13 @@ pub(crate) fn read(command: &mut Command) -> Outcome<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+/// The paths of the checkout's files that Git does not ignore, relative to its root.
+pub(crate) fn repository_files() -> Outcome<Vec<String>> {
+    let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
+    let files = read(&mut program("git", &list))?;
+    Ok(files.lines().filter(|file| root().join(file).is_file()).map(str::to_owned).collect())
+}
+
 /// Whether a program can be started by its bare name.
 pub(crate) fn on_path(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| {

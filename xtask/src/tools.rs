@@ -12,6 +12,7 @@ const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
 const COSIGN_VERSION: &str = "3";
 const JAEGER_VERSION: &str = "1.75.0";
+const MDBOOK_VERSION: &str = "0.5.2";
 const OPENTOFU_VERSION: &str = "1.11";
 const VAULT_VERSION: &str = "1.21";
 /// Must match the version in `xtask/kryoptic/Cargo.toml`.
@@ -53,6 +54,11 @@ pub(crate) fn cargo_deny() -> Outcome<PathBuf> {
 pub(crate) fn cargo_nextest() -> Outcome<PathBuf> {
     // The default features add only self-updates, with an HTTP client and TLS, and tracing probes.
     cargo_tool("cargo-nextest", CARGO_NEXTEST_VERSION, &["--no-default-features"])
+}
+
+pub(crate) fn mdbook() -> Outcome<PathBuf> {
+    // The other default features add a web server and a file watcher.
+    cargo_tool("mdbook", MDBOOK_VERSION, &["--no-default-features", "--features=search"])
 }
 
 /// Returns cargo-auditable and auditable2cdx, in the versions that the Dockerfile uses.
