@@ -1,6 +1,7 @@
 """The images and the Compose files, without an engine: linted, valid, and true to what they promise.
 
 Run by `cargo xtask check`. What they do is tried by the stories `containers` of chaos-tests.
+Docker versions differ in their handling of tmpfs, concurrent builds, `COPY` options and secret ownership.
 """
 
 import pathlib

@@ -1,5 +1,5 @@
 //! Memory for long-lived secrets. It is locked into RAM, excluded from core dumps and forked
-//! processes, and zeroized when freed. This is the crate's only `unsafe` code.
+//! processes, and zeroized when freed.
 //!
 //! One fixed-size mapping is divided into blocks, and each secret occupies contiguous blocks. The
 //! caller decides what to do with a secret that does not fit.

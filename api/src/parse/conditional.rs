@@ -25,6 +25,7 @@ pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondit
     let any_of = match EntityTags::parse(headers, &IF_MATCH)? {
         None | Some(EntityTags::Any) => None,
         Some(EntityTags::List(mut tags)) => {
+            // A weak ETag never satisfies `If-Match`. Note that a proxy can weaken a strong one.
             tags.retain(|tag| !tag.is_weak);
             Some(revisions(tags).collect())
         }

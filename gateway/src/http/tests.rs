@@ -359,7 +359,7 @@ async fn a_client_that_writes_before_reading_gets_the_response() {
 }
 
 /// Responding before the request body is read must not reset the HTTP/2 stream, because many
-/// clients would then discard the response.
+/// clients would then discard the response, as curl 7.88 does.
 #[tokio::test]
 async fn a_rejected_http2_body_is_drained() {
     const PIECES: usize = 96;

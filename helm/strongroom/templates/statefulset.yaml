@@ -13,6 +13,7 @@ spec:
   serviceName: {{ include "strongroom.headless" . }}
   replicas: {{ .Values.replicas }}
   # All at once: a quorum must be there before any of them can be ready.
+  # With Parallel, a rolling update does not wait for unready pods, so the drain must protect the quorum.
   podManagementPolicy: Parallel
   # One after another, whoever else is down; `preStop` below holds each until the cluster can spare it.
   updateStrategy:

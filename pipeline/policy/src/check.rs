@@ -129,7 +129,7 @@ fn schema_errors(statement: &Statement) -> Vec<PolicyDiagnostic> {
 }
 
 /// Suggests the closest action name. Cedar's own suggestion is poor, because it compares the bare
-/// id with fully qualified names.
+/// id with fully qualified names, and it is not deterministic.
 fn nearest_action(unknown: &str) -> String {
     let mut all: Vec<_> = VALIDATOR.schema().action_ids().map(|it| it.name().to_string()).collect();
     all.sort();

@@ -94,6 +94,7 @@ impl PromiseTracker {
     pub(crate) fn may_lack(&self, member: NodeId, leader: &Vote, entry: &LogId) -> bool {
         let PeerPromises { accepted, held: stored_commit, .. } = self.get(member);
         let accepted = accepted.filter(|(to, _)| is_same_leader(to, leader)).map(|(_, last)| last);
+        // openraft's log starts at index 0, so "nothing acknowledged" must be `None` rather than 0.
         accepted.max(stored_commit).is_none_or(|last| last.index() < entry.index())
     }
 

@@ -101,6 +101,7 @@ async fn post(
     let status = response.status().as_u16();
     // These HTTP statuses mean that resending the audit records is unlikely to help. 413 (too
     // large) counts only for a single record, because a larger batch can be split and retried.
+    // Other errors are retried even where OTLP forbids it, so that no audit record is dropped.
     if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
         let message = error_message(response.body(), secrets);
         return Err(SendError::BatchRejected { status, leaves: batch.leaves(), message });

@@ -9,6 +9,7 @@ use super::contract::{self, secret};
 use super::pkcs11::assert_slots_interoperate;
 use super::support::{KEK, PIN, Result, distribute_kek, embedded, options, token, token_accepting};
 
+/// An HSM can reject all readable keys and still ignore `CKA_UNWRAP_TEMPLATE`.
 #[test]
 fn a_token_that_ignores_unwrap_templates_is_refused_unless_accepted() {
     for quirk in ["no-unwrap-template", "odd-unwrap-template", "no-unwrap-template sensitive-only"]
@@ -60,6 +61,7 @@ async fn a_token_in_use_turns_out_to_be_weak() -> Result {
     Ok(())
 }
 
+/// Many TPMs support RSA keys only up to 2048 bits.
 #[test]
 fn device_without_rsa_3072_is_rejected() {
     child::run(Module::Quirks("rsa-2048"), "profiles::rsa_keys_are_too_short");
