@@ -47,7 +47,7 @@ pub struct MigrateKey {
 pub struct MigratedVersion {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Time>,
-    /// The version's secrets, sealed to the backup recipient as docs/using/vault.md describes.
+    /// The version's secrets, sealed to the backup recipient by `strongroom migrate vault`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
 }
