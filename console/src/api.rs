@@ -35,7 +35,7 @@ impl Api {
     pub(crate) fn new(router: Router, mut client: ClientInfo, session: Option<&str>) -> Self {
         // A browser presents its client certificate for any site's requests, so it must not count.
         client.certificates = Arc::default();
-        let session = session.map(|it| Arc::new(SecretText::new(it)));
+        let session = session.map(|token| Arc::new(SecretText::new(token)));
         Self { router, client, session, has_authenticated: Arc::default() }
     }
 

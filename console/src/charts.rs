@@ -21,7 +21,9 @@ pub(crate) struct Series {
 
 /// Draws bars for each series, later ones in front.
 pub(crate) fn last_hour(description: &str, series: &[Series], label: fn(u64) -> String) -> Markup {
-    let top = axis_top(series.iter().flat_map(|it| &it.points).map(|it| it.1).max().unwrap_or(0));
+    let top = axis_top(
+        series.iter().flat_map(|line| &line.points).map(|point| point.1).max().unwrap_or(0),
+    );
     let right = LEFT + 60 * MINUTE_WIDTH;
     let bottom = TOP + PLOT_HEIGHT;
     html! {
@@ -31,7 +33,7 @@ pub(crate) fn last_hour(description: &str, series: &[Series], label: fn(u64) -> 
                 text x=(LEFT - 6) y=(y + 4) text-anchor="end" { (label(value)) }
             }
             @for Series { class, name, points } in series {
-                @for (minute, (start, value)) in (0..).zip(points).filter(|(_, it)| it.1 > 0) {
+                @for (minute, (start, value)) in (0..).zip(points).filter(|(_, point)| point.1 > 0) {
                     @let height = scale(*value, top, PLOT_HEIGHT).max(1);
                     rect.(class) x=(LEFT + minute * MINUTE_WIDTH) y=(bottom - height)
                         width=(MINUTE_WIDTH - 1) height=(height) {
@@ -52,7 +54,7 @@ pub(crate) fn distribution(
 ) -> Markup {
     let mut counts: Vec<_> = counts.iter().collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-    let largest = counts.first().map_or(0, |it| *it.1);
+    let largest = counts.first().map_or(0, |count| *count.1);
     html! {
         .distribution {
             @for (name, count) in counts {
@@ -91,8 +93,9 @@ fn scale(value: u64, largest: u64, size: u64) -> u64 {
 
 /// The smallest round number that is at least `value`, and whose half is round too.
 fn axis_top(value: u64) -> u64 {
-    let candidates = (0..19).flat_map(|power| [2, 4, 6, 10].map(|it| it * 10_u64.pow(power)));
-    candidates.into_iter().find(|it| *it >= value).unwrap_or(u64::MAX)
+    let candidates =
+        (0..19).flat_map(|power| [2, 4, 6, 10].map(|factor| factor * 10_u64.pow(power)));
+    candidates.into_iter().find(|top| *top >= value).unwrap_or(u64::MAX)
 }
 
 #[test]

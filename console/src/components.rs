@@ -133,7 +133,7 @@ pub(crate) fn action_options<'a>(
 pub(crate) fn verbatim<'a>(
     values: impl IntoIterator<Item = &'a str>,
 ) -> impl Iterator<Item = (&'a str, String)> {
-    values.into_iter().map(|it| (it, it.to_owned()))
+    values.into_iter().map(|value| (value, value.to_owned()))
 }
 
 /// A button that opens a dialog, whose form posts to `action`.

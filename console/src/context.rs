@@ -89,7 +89,7 @@ fn sign_in_first(request: &BrowserRequest, reason: &str) -> Response {
         .uri
         .path_and_query()
         .map(PathAndQuery::as_str)
-        .filter(|it| !request.is_post && *it != "/ui/");
+        .filter(|path| !request.is_post && *path != "/ui/");
     let url =
         Url::new("/ui/sign-in").query("next", next.unwrap_or_default()).query("reason", reason);
     let mut response = Redirect::to(&url.to_string()).into_response();
@@ -154,7 +154,7 @@ impl Context {
     pub(crate) fn namespaces_with(&self, right: Right) -> Vec<&str> {
         let all = self.permissions.namespaces.iter().filter(|(_, rights)| contains(rights, right));
         let mut names: Vec<_> = all.map(|(name, _)| name.as_str()).collect();
-        names.sort_by_key(|it| *it != "default");
+        names.sort_by_key(|name| *name != "default");
         names
     }
 
@@ -190,7 +190,7 @@ impl Context {
 }
 
 pub(crate) fn contains(rights: &[String], right: Right) -> bool {
-    rights.iter().any(|it| it == right.as_str())
+    rights.iter().any(|name| name == right.as_str())
 }
 
 /// The error for a page that needs a permission which the user lacks.

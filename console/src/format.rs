@@ -89,8 +89,8 @@ pub(crate) fn sentence(text: &str) -> String {
 fn values_read_as_people_write_them() {
     assert_eq!([number(999), number(1_000), number(12_034_005)], ["999", "1,000", "12,034,005"]);
     let now = Time(1000 * DAY);
-    let times =
-        [now.0 - 5, now.0 - 61 * MINUTE, now.0 + 30 * DAY - 5, 0].map(|it| relative(Time(it), now));
+    let times = [now.0 - 5, now.0 - 61 * MINUTE, now.0 + 30 * DAY - 5, 0]
+        .map(|millis| relative(Time(millis), now));
     assert_eq!(times, ["just now", "1 hour ago", "in 30 days", "3 years ago"]);
     assert_eq!(
         [450, 2_000, 2_560, 120_400].map(microseconds),

@@ -29,7 +29,7 @@ impl Page {
     }
 
     pub(crate) fn with_status_of(self, problem: Option<&Problem>) -> Self {
-        let status = problem.and_then(|it| StatusCode::from_u16(it.status).ok());
+        let status = problem.and_then(|problem| StatusCode::from_u16(problem.status).ok());
         Self { status: status.unwrap_or(self.status), ..self }
     }
 }
@@ -62,8 +62,11 @@ pub(crate) fn signed_in(
         ("Cluster", "/ui/cluster", is_unknown || context.may_in_cluster(Right::ShowCluster)),
     ];
     let path = context.request.uri.path();
-    let current =
-        sections.iter().rev().find(|(_, start, _)| path.starts_with(start)).map(|it| it.1);
+    let current = sections
+        .iter()
+        .rev()
+        .find(|(_, start, _)| path.starts_with(start))
+        .map(|section| section.1);
     let user = context.permissions.name.as_ref().unwrap_or(&context.permissions.principal);
     let body = html! {
         a.skip href="#content" { "Skip to the content" }

@@ -69,7 +69,7 @@ fn is_loopback_host(host: &str) -> bool {
         let name = authority.host().trim_matches(['[', ']']);
         !host.contains('@')
             && (name.eq_ignore_ascii_case("localhost")
-                || name.parse::<std::net::IpAddr>().is_ok_and(|it| it.is_loopback()))
+                || name.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback()))
     })
 }
 

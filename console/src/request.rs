@@ -88,7 +88,7 @@ impl FromRequest<Console> for BrowserRequest {
     ) -> std::result::Result<Self, Response> {
         Self::parse(request, console.clone())
             .await
-            .map_err(|it| layout::public(layout::error_page(&it)).into_response())
+            .map_err(|error| layout::public(layout::error_page(&error)).into_response())
     }
 }
 

@@ -26,12 +26,14 @@ const SECURE_PREFIX: &str = "__Secure-";
 
 impl Cookie {
     pub(crate) fn read(self, headers: &HeaderMap, is_https: bool) -> Option<&str> {
-        let lines =
-            headers.get_all(COOKIE).iter().flat_map(|it| it.as_bytes().split(|byte| *byte == b';'));
-        lines.filter_map(|it| str::from_utf8(it).ok()).find_map(|pair| {
+        let lines = headers
+            .get_all(COOKIE)
+            .iter()
+            .flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
+        lines.filter_map(|bytes| str::from_utf8(bytes).ok()).find_map(|pair| {
             let pair =
                 if is_https { pair.trim().strip_prefix(SECURE_PREFIX)? } else { pair.trim() };
-            pair.strip_prefix(self.name)?.strip_prefix('=').filter(|it| !it.is_empty())
+            pair.strip_prefix(self.name)?.strip_prefix('=').filter(|value| !value.is_empty())
         })
     }
 

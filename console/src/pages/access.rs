@@ -51,7 +51,7 @@ type List = (Markup, Option<String>);
 
 impl View {
     fn selected(context: &Context) -> &'static Self {
-        VIEWS.iter().find(|it| it.name == context.parameter("view")).unwrap_or(&VIEWS[0])
+        VIEWS.iter().find(|view| view.name == context.parameter("view")).unwrap_or(&VIEWS[0])
     }
 
     fn is_for_cluster(&self) -> bool {
@@ -85,7 +85,7 @@ impl View {
             action: &action,
             is_dangerous: true,
         };
-        html! { @if self.revoke.is_some_and(|it| self.allows(context, it)) { (dialog.render(context, &content)) } }
+        html! { @if self.revoke.is_some_and(|right| self.allows(context, right)) { (dialog.render(context, &content)) } }
     }
 }
 
@@ -152,7 +152,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         }
         section.card {
             nav.tabs aria-label="Kinds of access" {
-                @for tab in VIEWS.iter().filter(|it| it.allows(context, it.list)) {
+                @for tab in VIEWS.iter().filter(|view| view.allows(context, view.list)) {
                     a href=(tab.page_url(context)) aria-current=[(tab.name == view.name).then_some("page")] { (tab.label) }
                 }
             }
@@ -184,7 +184,7 @@ async fn tokens(
         .names(
             principals
                 .iter()
-                .chain(tokens.iter().flat_map(|it| &it.owner))
+                .chain(tokens.iter().flat_map(|token| &token.owner))
                 .map(String::as_str)
                 .collect(),
         )
@@ -215,7 +215,8 @@ async fn machines(
     view: &View,
     Machines { machines, next_page_token }: Machines,
 ) -> Result<List> {
-    let names = context.names(machines.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let names =
+        context.names(machines.iter().map(|machine| machine.principal.as_str()).collect()).await?;
     let columns = columns! { |machine: &Machine|
         "Machine" => { (principal(context, &names, &machine.principal)) }
         "Sessions last" => { (duration(machine.session_ttl)) }
@@ -229,7 +230,7 @@ async fn machines(
 
 async fn access_keys(context: &Context, view: &View, listed: AccessKeys) -> Result<List> {
     let all = &listed.access_keys;
-    let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let names = context.names(all.iter().map(|key| key.principal.as_str()).collect()).await?;
     let columns = columns! { |key: &AccessKey|
         "Name" => { (key.name) " " code { (key.access_key_id) } @if let Some(kind) = &key.kind { " " (badge(kind)) } }
         "Principal" => { (principal(context, &names, &key.principal)) }
@@ -244,7 +245,9 @@ async fn access_keys(context: &Context, view: &View, listed: AccessKeys) -> Resu
 
 async fn certificates(context: &Context, view: &View, listed: ClientCertificates) -> Result<List> {
     let all = &listed.client_certificates;
-    let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let names = context
+        .names(all.iter().map(|certificate| certificate.principal.as_str()).collect())
+        .await?;
     let columns = columns! { |certificate: &ClientCertificate|
         "Name" => { (certificate.name) }
         "Principal" => { (principal(context, &names, &certificate.principal)) }
@@ -262,7 +265,8 @@ async fn bindings(
     view: &View,
     Bindings { bindings, next_page_token }: Bindings,
 ) -> Result<List> {
-    let names = context.names(bindings.iter().map(|it| it.subject.as_str()).collect()).await?;
+    let names =
+        context.names(bindings.iter().map(|binding| binding.subject.as_str()).collect()).await?;
     let columns = columns! { |binding: &Binding|
         "Principal or group" => { (principal(context, &names, &binding.subject)) }
         "Role" => { (badge(&binding.role)) }

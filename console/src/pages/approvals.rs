@@ -26,7 +26,9 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         .with_parameters(Url::new("/v1/approvals"), &["state", "page_token"])
         .query("page_size", "50");
     let Approvals { approvals, next_page_token } = context.api.get(url).await?;
-    let names = context.names(approvals.iter().map(|it| it.requester.as_str()).collect()).await?;
+    let names = context
+        .names(approvals.iter().map(|approval| approval.requester.as_str()).collect())
+        .await?;
     let columns = columns! { |request: &Approval|
         "Operation" => { strong { a href=(page_url(&request.id)) { (title(request)) } } }
         "Key" => { (keys(request)) }
@@ -40,7 +42,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
     let content = html! {
         h1 { "Approvals" }
         form.filters action="/ui/approvals" {
-            (select(context, "State", "state", any_or(ApprovalState::ALL.iter().map(|it| it.as_str()))))
+            (select(context, "State", "state", any_or(ApprovalState::ALL.iter().map(|state| state.as_str()))))
             button { "Apply" }
         }
         section #requests.card data-live {
@@ -52,69 +54,72 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
 }
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
-    let it: Approval =
+    let approval: Approval =
         context.api.get(Url::new("/v1/approvals").join(context.parameter("id"))).await?;
-    let principals = it.principals().collect();
+    let principals = approval.principals().collect();
     let names = context.names(principals).await?;
-    let is_open = it.state == ApprovalState::Pending || it.state == ApprovalState::Approved;
-    let is_own = it.requester == context.permissions.principal;
+    let is_open =
+        approval.state == ApprovalState::Pending || approval.state == ApprovalState::Approved;
+    let is_own = approval.requester == context.permissions.principal;
     // The console can show a new token, but no other secret.
-    let has_other_secret = it.returns_secret() && it.operation != Action::CreateToken.as_str();
-    let needs_client =
-        it.request.method.is_none() || !it.request.secret_fields.is_empty() || has_other_secret;
-    let is_ready = is_own && it.state == ApprovalState::Approved && !it.target_changed;
+    let has_other_secret =
+        approval.returns_secret() && approval.operation != Action::CreateToken.as_str();
+    let needs_client = approval.request.method.is_none()
+        || !approval.request.secret_fields.is_empty()
+        || has_other_secret;
+    let is_ready = is_own && approval.state == ApprovalState::Approved && !approval.target_changed;
     let content = html! {
         p.breadcrumb { a href="/ui/approvals" { "Approvals" } }
         .heading {
-            h1 { (title(&it)) " " (badge(&it.state)) }
+            h1 { (title(&approval)) " " (badge(&approval.state)) }
             .actions {
-                @if it.may_approve {
-                    (dialog(context, &it, "approve", "Approve", "The requester can then execute exactly this request, once."))
-                    (dialog(context, &it, "reject", "Reject", "The request ends. The requester can make it again."))
+                @if approval.may_approve {
+                    (dialog(context, &approval, "approve", "Approve", "The requester can then execute exactly this request, once."))
+                    (dialog(context, &approval, "reject", "Reject", "The request ends. The requester can make it again."))
                 }
-                @if is_ready && !needs_client { (dialog(context, &it, "execute", "Execute", "The request takes effect now.")) }
-                @if is_own && is_open { (dialog(context, &it, "cancel", "Withdraw", "The request ends without taking effect.")) }
+                @if is_ready && !needs_client { (dialog(context, &approval, "execute", "Execute", "The request takes effect now.")) }
+                @if is_own && is_open { (dialog(context, &approval, "cancel", "Withdraw", "The request ends without taking effect.")) }
             }
         }
-        @if it.target_changed {
+        @if approval.target_changed {
             p.notice.bad { "The target has changed since this request was made, so it must be made again." }
         } @else if is_ready && needs_client {
             p.notice.good { "Your request is approved. To execute it, repeat it from the client that made it." }
-        } @else if is_own && it.state == ApprovalState::Pending {
+        } @else if is_own && approval.state == ApprovalState::Pending {
             p.notice.warn role="status" { "Nothing has changed yet. Send this page's address to someone who can approve it." }
         }
         section.card {
             h2 { "Request" }
-            p { strong { (visible(&it.summary)) } }
+            p { strong { (visible(&approval.summary)) } }
             dl.facts {
-                div { dt { "Requester" } dd { (principal(context, &names, &it.requester)) } }
-                div { dt { "Namespace" } dd { (it.namespace.as_deref().unwrap_or("whole cluster")) } }
-                @if !it.keys.is_empty() { div { dt { "Key" } dd { (keys(&it)) } } }
-                div { dt { "Requested" } dd { (time(context, it.created_at)) } }
-                @if is_open { div { dt { "Expires" } dd { (time(context, it.expires_at)) } } }
+                div { dt { "Requester" } dd { (principal(context, &names, &approval.requester)) } }
+                div { dt { "Namespace" } dd { (approval.namespace.as_deref().unwrap_or("whole cluster")) } }
+                @if !approval.keys.is_empty() { div { dt { "Key" } dd { (keys(&approval)) } } }
+                div { dt { "Requested" } dd { (time(context, approval.created_at)) } }
+                @if is_open { div { dt { "Expires" } dd { (time(context, approval.expires_at)) } } }
             }
-            (parameters(context, &names, &it))
+            (parameters(context, &names, &approval))
         }
         section.card {
             h2 { "The requester's reason" }
-            @if let Some(reason) = &it.reason {
+            @if let Some(reason) = &approval.reason {
                 pre { (visible(reason)) }
                 p.small.muted { "The requester wrote this text. It is not verified, so compare it with the request." }
             } @else {
                 p.muted { "The requester gave no reason." }
             }
         }
-        @for usage in &it.key_use { (key_use(context, &names, usage)) }
+        @for usage in &approval.key_use { (key_use(context, &names, usage)) }
         section.card {
             h2 { "What was sent" }
             pre {
-                @if let Some((method, path)) = it.request.method.as_ref().zip(it.request.path.as_ref()) { (method) " " (path) "\n" }
-                @if let Some(body) = &it.request.body { (visible(&format!("{body:#}"))) }
-                @for (name, value) in &it.request.details { (visible(&format!("{name}={value}"))) "\n" }
+                @if let Some((method, path)) = approval.request.method.as_ref().zip(approval.request.path.as_ref()) { (method) " " (path) "\n" }
+                @if let Some(body) = &approval.request.body { (visible(&format!("{body:#}"))) }
+                @for (name, value) in &approval.request.details { (visible(&format!("{name}={value}"))) "\n" }
             }
-            p.small.muted { "Hash: " code { (it.hash) } }
+            p.small.muted { "Hash: " code { (approval.hash) } }
         }
-        section.card { h2 { (it.have) " of " (it.needed) " approvals" } (decisions(context, &names, &it)) }
+        section.card { h2 { (approval.have) " of " (approval.needed) " approvals" } (decisions(context, &names, &approval)) }
     };
     Ok(Page::new("Approval", content).into())
 }
@@ -251,22 +256,26 @@ fn decisions(context: &Context, names: &PrincipalNames, approval: &Approval) -> 
     let votes = approval
         .approvals
         .iter()
-        .map(|it| (it, badge(if it.counts { "approved" } else { "no longer counts" })));
-    let columns = columns! { |(it, what): (&ApprovalDecision, Markup)|
-        "Principal" => { (principal(context, names, &it.principal)) }
+        .map(|vote| (vote, badge(if vote.counts { "approved" } else { "no longer counts" })));
+    let columns = columns! { |(decision, what): (&ApprovalDecision, Markup)|
+        "Principal" => { (principal(context, names, &decision.principal)) }
         "Decision" => { (what) }
-        "When" => { (time(context, it.at)) }
-        "Comment" => { (it.comment) }
+        "When" => { (time(context, decision.at)) }
+        "Comment" => { (decision.comment) }
     };
-    let rows = votes.chain(approval.closed.iter().map(|it| (it, badge(&approval.state))));
+    let rows =
+        votes.chain(approval.closed.iter().map(|decision| (decision, badge(&approval.state))));
     table("Decisions", &columns, rows, "Nobody has decided yet.")
 }
 
 /// Escapes invisible characters, with which a request could look like another one.
 fn visible(text: &str) -> String {
-    let is_plain =
-        |it: char| it == '\n' || model_types::text::is_plain_line(it.encode_utf8(&mut [0; 4]));
+    let is_plain = |letter: char| {
+        letter == '\n' || model_types::text::is_plain_line(letter.encode_utf8(&mut [0; 4]))
+    };
     text.chars()
-        .map(|it| if is_plain(it) { it.to_string() } else { it.escape_unicode().to_string() })
+        .map(|letter| {
+            if is_plain(letter) { letter.to_string() } else { letter.escape_unicode().to_string() }
+        })
         .collect()
 }

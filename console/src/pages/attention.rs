@@ -65,8 +65,8 @@ pub(super) fn approvals(
     approved: &[wire::Approval],
     user: &str,
 ) -> Vec<Item> {
-    let for_user = pending.iter().filter(|it| it.may_approve).count();
-    let ready = approved.iter().filter(|it| it.requester == user).count();
+    let for_user = pending.iter().filter(|approval| approval.may_approve).count();
+    let ready = approved.iter().filter(|approval| approval.requester == user).count();
     let kinds = [
         (for_user, "waiting for your approval", "pending"),
         (pending.len() - for_user, "waiting for the approval of others", "pending"),
@@ -79,7 +79,7 @@ pub(super) fn approvals(
             Some(Url::new("/ui/approvals").query("state", state)),
         )
     };
-    kinds.into_iter().filter(|it| it.0 > 0).map(item).collect()
+    kinds.into_iter().filter(|kind| kind.0 > 0).map(item).collect()
 }
 
 /// Presents a finding of `strongroom doctor`.
@@ -131,14 +131,14 @@ pub(super) fn node(node: &NodeStatus) -> Vec<Item> {
             node.no_answer.as_deref().unwrap_or("Check that it is running"),
         ));
     }
-    if let Some(hsm) = node.hsm.as_ref().filter(|it| it.state != HsmState::Healthy) {
+    if let Some(hsm) = node.hsm.as_ref().filter(|hsm| hsm.state != HsmState::Healthy) {
         items.push(item(
             Severity::Urgent,
             "cannot use its HSM",
             hsm.reason.as_deref().unwrap_or("Check the node's log"),
         ));
     }
-    if node.storage.is_some_and(|it| it.state != StorageState::Ok) {
+    if node.storage.is_some_and(|storage| storage.state != StorageState::Ok) {
         items.push(item(
             Severity::Urgent,
             "is running out of disk space",
@@ -154,8 +154,10 @@ pub(super) fn node(node: &NodeStatus) -> Vec<Item> {
 /// A user may be allowed to see the audit log's status, its sinks, or both.
 pub(super) fn sinks(status: Option<&AuditStatus>, sinks: &[Sink]) -> Vec<Item> {
     let mut failures: std::collections::BTreeMap<_, _> =
-        sinks.iter().map(|it| (&it.id, &it.failure)).collect();
-    failures.extend(status.iter().flat_map(|it| &it.sinks).map(|it| (&it.id, &it.failure)));
+        sinks.iter().map(|sink| (&sink.id, &sink.failure)).collect();
+    failures.extend(
+        status.iter().flat_map(|status| &status.sinks).map(|sink| (&sink.id, &sink.failure)),
+    );
     let items = failures.into_iter().filter_map(|(id, failure)| {
         Some(Severity::Urgent.item(format!("Audit sink {id} is failing"), failure.as_ref()?, None))
     });
@@ -174,12 +176,20 @@ pub(super) fn audit_log(status: &AuditStatus) -> Option<Item> {
 }
 
 pub(super) fn certificates(namespace: &str, all: &[ClientCertificate], now: Time) -> Option<Item> {
-    let is_lasting = |it: &ClientCertificate| end_of(it).0 > now.0 + CERTIFICATE_WARNING;
-    let renewed: std::collections::BTreeSet<_> =
-        all.iter().filter(|it| is_lasting(it)).map(|it| &it.principal).collect();
-    let expiring: Vec<_> =
-        all.iter().filter(|it| end_of(it) > now && !renewed.contains(&it.principal)).collect();
-    let first = expiring.iter().min_by_key(|it| end_of(it))?;
+    let is_lasting =
+        |certificate: &ClientCertificate| end_of(certificate).0 > now.0 + CERTIFICATE_WARNING;
+    let renewed: std::collections::BTreeSet<_> = all
+        .iter()
+        .filter(|certificate| is_lasting(certificate))
+        .map(|certificate| &certificate.principal)
+        .collect();
+    let expiring: Vec<_> = all
+        .iter()
+        .filter(|certificate| {
+            end_of(certificate) > now && !renewed.contains(&certificate.principal)
+        })
+        .collect();
+    let first = expiring.iter().min_by_key(|certificate| end_of(certificate))?;
     Some(Severity::Warning.item(
         format!(
             "{} in {namespace} will expire within 30 days",
@@ -191,7 +201,7 @@ pub(super) fn certificates(namespace: &str, all: &[ClientCertificate], now: Time
 }
 
 pub(super) fn end_of(certificate: &ClientCertificate) -> Time {
-    certificate.expires_at.map_or(certificate.not_after, |it| it.min(certificate.not_after))
+    certificate.expires_at.map_or(certificate.not_after, |expiry| expiry.min(certificate.not_after))
 }
 
 #[cfg(test)]

@@ -61,7 +61,8 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
         .with_parameters(search_url(context).await?, &["page_token"])
         .query("page_size", "50");
     let AuditEntries { entries, next_page_token } = context.api.get(url).await?;
-    let names = context.names(entries.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let names =
+        context.names(entries.iter().map(|entry| entry.principal.as_str()).collect()).await?;
     let link =
         |path| context.with_parameters(context.with_parameters(Url::new(path), &FILTERS), &OPTIONS);
     let namespaces = context.namespaces_with(Right::ReadAudit);
@@ -162,7 +163,7 @@ async fn export_page(api: &Api, url: Url) -> Result<(String, Option<String>)> {
         next_page_token: Option<String>,
     }
     let RawEntries { entries, next_page_token } = api.get(url).await?;
-    Ok((entries.iter().flat_map(|it| [it.get(), "\n"]).collect(), next_page_token))
+    Ok((entries.iter().flat_map(|entry| [entry.get(), "\n"]).collect(), next_page_token))
 }
 
 /// Reads are left out by default, because the console's own reads would fill the page.
@@ -197,7 +198,7 @@ async fn search_url(context: &Context) -> Result<Url> {
     for name in ["from", "to"] {
         url = url.query(
             name,
-            &time_parameter(context, name)?.map(|it| it.to_string()).unwrap_or_default(),
+            &time_parameter(context, name)?.map(|time| time.to_string()).unwrap_or_default(),
         );
     }
     Ok(url.query("reads", if includes_reads(context) { "" } else { "false" }))
@@ -222,7 +223,8 @@ fn parse_time(text: &str, is_end: bool, now: Time) -> Option<Time> {
 
 #[test]
 fn times_are_read_as_the_console_shows_them() {
-    let parse = |text, is_end| parse_time(text, is_end, Time(7_200_000)).map(|it| it.to_string());
+    let parse =
+        |text, is_end| parse_time(text, is_end, Time(7_200_000)).map(|time| time.to_string());
     assert_eq!(parse("1h", false).unwrap(), "1970-01-01T01:00:00.000Z");
     assert_eq!(parse("2030-01-31", true).unwrap(), "2030-01-31T23:59:59.999Z");
     assert_eq!(parse("2030-01-31 14:00", false).unwrap(), "2030-01-31T14:00:00.000Z");

@@ -28,14 +28,14 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     }
     let own_id = context.request.console.gateway.dispatcher().node_id().0;
     let own_name =
-        status.nodes.iter().find(|it| it.id == own_id).map_or("This node", |it| &it.name);
+        status.nodes.iter().find(|node| node.id == own_id).map_or("This node", |node| &node.name);
     let problems: Vec<_> = status
         .nodes
         .iter()
         .flat_map(attention::node)
         .chain(attention::pending_kek(&status))
         .collect();
-    let leader = status.nodes.iter().find(|it| is_current && Some(it.id) == status.leader);
+    let leader = status.nodes.iter().find(|node| is_current && Some(node.id) == status.leader);
     let content = html! {
         h1 { "Cluster" }
         #cluster data-live {
@@ -43,7 +43,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 p.notice.(if status.survives.nodes > 0 { "good" } else { "warn" }) {
                     strong { (leader.name) " is the leader. " }
                     (status.describe_survival().join(" "))
-                    @if status.nodes.len() > 1 && status.nodes.iter().any(|it| it.zone.is_none()) {
+                    @if status.nodes.len() > 1 && status.nodes.iter().any(|node| node.zone.is_none()) {
                         " Each node without a zone counts as a zone of its own."
                     }
                 }
@@ -88,8 +88,8 @@ fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
         40 + NODE_HEIGHT * zones.iter().map(|(_, nodes)| nodes.len()).max().unwrap_or(1);
     let width = ZONE_WIDTH * zones.len();
     let height = ZONES_TOP + zone_height + 2;
-    let is_leader = |node: &NodeStatus| leader.is_some_and(|it| it.id == node.id);
-    let leader_zone = zones.iter().position(|(_, nodes)| nodes.iter().any(|it| is_leader(it)));
+    let is_leader = |node: &NodeStatus| leader.is_some_and(|leader| leader.id == node.id);
+    let leader_zone = zones.iter().position(|(_, nodes)| nodes.iter().any(|node| is_leader(node)));
     let middle = |zone: usize| zone * ZONE_WIDTH + ZONE_WIDTH / 2;
     html! {
         figure {
@@ -97,8 +97,8 @@ fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
                 aria-label="The nodes by zone. The table below has the same facts." {
                 @for (index, (zone, nodes)) in zones.iter().enumerate() {
                     @let left = index * ZONE_WIDTH + 10;
-                    @if let Some(from) = leader_zone.filter(|it| *it != index) {
-                        path.link.broken[nodes.iter().all(|it| it.phase.is_none())]
+                    @if let Some(from) = leader_zone.filter(|zone| *zone != index) {
+                        path.link.broken[nodes.iter().all(|node| node.phase.is_none())]
                             d=(format!("M{} {ZONES_TOP} V12 H{} V{ZONES_TOP}", middle(from), middle(index))) {}
                     }
                     rect.zone x=(left) y=(ZONES_TOP) width=(ZONE_WIDTH - 20) height=(zone_height) rx="10" {}
@@ -117,7 +117,7 @@ fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
 
 fn node_box(node: &NodeStatus, is_leader: bool, x: usize, y: usize) -> Markup {
     let has_problem =
-        node.phase.is_none() || node.hsm.as_ref().is_some_and(|it| it.state != HsmState::Healthy);
+        node.phase.is_none() || node.hsm.as_ref().is_some_and(|hsm| hsm.state != HsmState::Healthy);
     html! {
         rect.node.standby[node.standby].leader[is_leader].problem[has_problem] x=(x) y=(y) width=(ZONE_WIDTH - 44) height=(NODE_HEIGHT - 10) rx="8" {}
         text.name x=(x + 12) y=(y + 24) { (clip(&node.name)) }

@@ -60,7 +60,7 @@ fn decision(explanation: &Explanation) -> Markup {
         "Scope" => { (rule.scope) }
         "Text" => { @if let Some(text) = &rule.text { pre { (text) } } }
     };
-    let others = explanation.forbids.iter().filter(|it| !explanation.by.contains(it));
+    let others = explanation.forbids.iter().filter(|forbid| !explanation.by.contains(forbid));
     html! {
         section.card {
             h2 { "Decision: " (badge(&explanation.decision)) }

@@ -56,7 +56,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         policies_and_grants(context, &key).map(empty_during_upgrade),
         context.get_if::<AuditEntries>(context.may_in_namespace(Right::ReadAudit), search),
     )?;
-    let actors = activity.iter().flat_map(|it| &it.entries).map(|it| &it.principal);
+    let actors =
+        activity.iter().flat_map(|activity| &activity.entries).map(|entry| &entry.principal);
     let subjects = users
         .iter()
         .flat_map(|users| users.subjects.keys().take(SUBJECTS_SHOWN))
@@ -296,7 +297,7 @@ fn details(context: &Context, names: &PrincipalNames, key: &Key) -> Markup {
 
 fn timeline(context: &Context, key: &Key, versions: &[Version]) -> Markup {
     let whole = (versions[0].created_at, context.now);
-    let most_uses = versions.iter().map(|it| it.usage.uses).max().unwrap_or(0);
+    let most_uses = versions.iter().map(|version| version.usage.uses).max().unwrap_or(0);
     let axis = format!("Timeline, from {} UTC to now", &timestamp(whole.0)[..16]);
     let end = |index: usize| versions.get(index + 1).map_or(context.now, |next| next.created_at);
     let columns = columns! { |(index, version): (usize, &Version)|

@@ -193,10 +193,10 @@ pub(crate) async fn submit(context: &Context) -> Result<Output> {
 pub(super) fn confirmation(context: &Context) -> Markup {
     let texts = ACTIONS
         .iter()
-        .map(|it| (it.route, it.done))
+        .map(|action| (action.route, action.done))
         .chain([("create", "The key was created."), ("edit", "The changes were saved.")]);
     html! {
-        @for (_, text) in texts.filter(|it| it.0 == context.parameter("done")) {
+        @for (_, text) in texts.filter(|entry| entry.0 == context.parameter("done")) {
             p.notice.good role="status" { (text) }
         }
     }

@@ -37,9 +37,9 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
     let url = context.with_parameters(filtered("/v1/inventory"), &["page_token"]);
     let url = url.query("label", &label.replacen('=', ":", 1)).query("page_size", "50");
     let Inventory { keys, counts, next_page_token } = context.api.get(url).await?;
-    let names = context.names(keys.iter().filter_map(|it| it.owner.as_deref()).collect()).await?;
+    let names = context.names(keys.iter().filter_map(|key| key.owner.as_deref()).collect()).await?;
     let is_filtered =
-        !label.is_empty() || FILTERS.iter().any(|it| !context.parameter(it).is_empty());
+        !label.is_empty() || FILTERS.iter().any(|name| !context.parameter(name).is_empty());
     let columns = columns! { |key: &InventoryKey|
         "Name" => {
             strong { (key_link(&key.namespace, &key.name)) }
@@ -54,7 +54,10 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         "Last used" => { (time_or_never(context, key.last_used_at)) }
         "Findings" => { @for finding in &key.findings { (badge(finding)) " " } }
     };
-    let states = KeyState::ALL.iter().filter(|it| **it != KeyState::Unknown).map(|it| it.as_str());
+    let states = KeyState::ALL
+        .iter()
+        .filter(|state| **state != KeyState::Unknown)
+        .map(|state| state.as_str());
     let in_words = |(value, text): (&'static str, String)| (value, words(text));
     let content = html! {
         .heading {
@@ -69,7 +72,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
             (input(context, "Name contains", "search", ""))
             (select(context, "Namespace", "namespace", any_or(context.namespaces_with(Right::ListKeys))))
             (select(context, "State", "state", any_or(states).map(in_words)))
-            (select(context, "Algorithm", "algorithm", any_or(Algorithm::ALL.iter().map(|it| it.as_str()))))
+            (select(context, "Algorithm", "algorithm", any_or(Algorithm::ALL.iter().map(|algorithm| algorithm.as_str()))))
             (select(context, "Finding", "finding", any_or(KeyFinding::ALL.iter().map(|finding| finding.as_str())).map(in_words)))
             (input(context, "Label", "label", "name=value"))
             (select(context, "Sort by", "order_by", ORDERS.map(|(value, text)| (value, text.to_owned()))))

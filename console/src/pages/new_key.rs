@@ -39,16 +39,18 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
     }
     let mut algorithms: Vec<_> = Algorithm::ALL
         .iter()
-        .map(|it| (it.as_str(), format!("{it} ({})", words(it.purpose()))))
+        .map(|algorithm| {
+            (algorithm.as_str(), format!("{algorithm} ({})", words(algorithm.purpose())))
+        })
         .collect();
     // The default algorithm stays first.
     algorithms[1..].sort();
-    let purposes = Purpose::ALL
-        .iter()
-        .filter(|it| Algorithm::ALL.iter().any(|algorithm| algorithm.purposes().contains(it)));
+    let purposes = Purpose::ALL.iter().filter(|purpose| {
+        Algorithm::ALL.iter().any(|algorithm| algorithm.purposes().contains(purpose))
+    });
     let purposes = [("", "the algorithm's default".to_owned())]
         .into_iter()
-        .chain(purposes.map(|it| (it.as_str(), words(it))));
+        .chain(purposes.map(|purpose| (purpose.as_str(), words(purpose))));
     let fields = html! {
         label {
             "Name"

@@ -56,7 +56,7 @@ async fn redirect_to_provider(request: &BrowserRequest) -> Result<Response> {
     let secret = flow_secret(&issuer, &cookie);
     let scopes = ["openid"]
         .into_iter()
-        .chain(issuer.scopes.iter().map(String::as_str).filter(|it| *it != "openid"));
+        .chain(issuer.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid"));
     let url = Url::new(&endpoint.map_err(|_| provider_failed(&issuer))?)
         .query("response_type", "code")
         .query("client_id", &issuer.client_id)
@@ -77,7 +77,7 @@ async fn redirect_to_provider(request: &BrowserRequest) -> Result<Response> {
 async fn redeem_code(request: &BrowserRequest) -> Result<Value> {
     let (name, issuer) = find_issuer(request).await?;
     let secret = request.cookie(OIDC).map(|cookie| flow_secret(&issuer, cookie));
-    let secret = secret.filter(|it| session::is_derived(request.raw("state"), "state", it)).ok_or_else(|| {
+    let secret = secret.filter(|secret| session::is_derived(request.raw("state"), "state", secret)).ok_or_else(|| {
         problem(Code::Unauthenticated, "This sign-in did not start in this browser, or took more than ten minutes. Start again.")
     })?;
     if let error @ [_, ..] = request.parameter("error").as_bytes() {
@@ -97,7 +97,7 @@ async fn redeem_code(request: &BrowserRequest) -> Result<Value> {
         ("client_id", &issuer.client_id),
         ("code_verifier", &verifier),
     ];
-    fields.extend(issuer.client_secret.as_deref().map(|it| ("client_secret", it)));
+    fields.extend(issuer.client_secret.as_deref().map(|secret| ("client_secret", secret)));
     let form = serde_urlencoded::to_string(fields)
         .map_err(|error| problem(Code::Internal, error.to_string()))?;
     let jwt =
@@ -115,7 +115,7 @@ async fn redeem_code(request: &BrowserRequest) -> Result<Value> {
 async fn find_issuer(request: &BrowserRequest) -> Result<(Name, LoginIssuer)> {
     let LoginIssuers(all) = request.api.get(Url::new("/v1/auth/issuers")).await?;
     let wanted = request.parameter("issuer");
-    let found = Name::new(wanted).ok().zip(all.into_iter().find(|it| it.name == wanted));
+    let found = Name::new(wanted).ok().zip(all.into_iter().find(|issuer| issuer.name == wanted));
     found.ok_or_else(|| problem(Code::NotFound, "No issuer of this name offers sign-in."))
 }
 

@@ -34,7 +34,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         open_requests(context, "pending"),
         open_requests(context, "approved"),
     )?;
-    let counts = inventory.and_then(|it| it.counts);
+    let counts = inventory.and_then(|inventory| inventory.counts);
     let mut items = attention::approvals(&pending, &approved, &context.permissions.principal);
     items.extend(counts.iter().flat_map(attention::keys));
     items.extend(cluster.iter().flat_map(attention::rotations));
@@ -43,7 +43,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         Some(all) => items.extend(all.findings.into_iter().map(attention::finding)),
         None => items.extend(sinks_and_certificates(context, audit.as_ref()).await?),
     }
-    items.sort_by_key(|it| it.severity);
+    items.sort_by_key(|item| item.severity);
     let content = html! {
         h1 { "Overview" }
         #overview data-live {
@@ -126,14 +126,14 @@ fn request_charts(Statistics { minutes, missing_nodes }: &Statistics) -> Markup 
     let series = |class, name, value: fn(&MinuteStatistics) -> u64| Series {
         class,
         name,
-        points: minutes.iter().map(|it| (it.start, value(it))).collect(),
+        points: minutes.iter().map(|minute| (minute.start, value(minute))).collect(),
     };
-    let operations = number(minutes.iter().map(|it| it.operations).sum());
-    let denials = number(minutes.iter().map(|it| it.denials).sum());
-    let latest = minutes.iter().rev().find_map(|it| it.p50_us.zip(it.p99_us));
+    let operations = number(minutes.iter().map(|minute| minute.operations).sum());
+    let denials = number(minutes.iter().map(|minute| minute.denials).sum());
+    let latest = minutes.iter().rev().find_map(|minute| minute.p50_us.zip(minute.p99_us));
     let latency = [
-        series("faint", "99th percentile", |it| it.p99_us.unwrap_or(0)),
-        series("neutral", "median", |it| it.p50_us.unwrap_or(0)),
+        series("faint", "99th percentile", |minute| minute.p99_us.unwrap_or(0)),
+        series("neutral", "median", |minute| minute.p50_us.unwrap_or(0)),
     ];
     html! {
         @if !missing_nodes.is_empty() {
@@ -146,12 +146,12 @@ fn request_charts(Statistics { minutes, missing_nodes }: &Statistics) -> Markup 
             section.card {
                 h2 { "Operations" }
                 p.figure { (operations) span { " in the last hour" } }
-                (charts::last_hour("Operations per minute", &[series("neutral", "operations", |it| it.operations)], number))
+                (charts::last_hour("Operations per minute", &[series("neutral", "operations", |minute| minute.operations)], number))
             }
             section.card {
                 h2 { "Denials" }
                 p.figure { (denials) span { " in the last hour" } }
-                (charts::last_hour("Denials per minute", &[series("bad", "denials", |it| it.denials)], number))
+                (charts::last_hour("Denials per minute", &[series("bad", "denials", |minute| minute.denials)], number))
             }
             section.card {
                 h2 { "Latency" }
@@ -176,11 +176,11 @@ fn key_charts(context: &Context, counts: &InventoryCounts) -> Markup {
             .columns {
                 section.card {
                     h2 { (count(counts.total, "key")) " by state" }
-                    (charts::distribution(&counts.states, |it| Url::new("/ui/keys").query("state", it)))
+                    (charts::distribution(&counts.states, |state| Url::new("/ui/keys").query("state", state)))
                 }
                 section.card {
                     h2 { "By algorithm" }
-                    (charts::distribution(&counts.algorithms, |it| Url::new("/ui/keys").query("algorithm", it)))
+                    (charts::distribution(&counts.algorithms, |algorithm| Url::new("/ui/keys").query("algorithm", algorithm)))
                 }
             }
         }

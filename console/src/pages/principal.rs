@@ -76,7 +76,7 @@ pub(crate) async fn find(context: &Context) -> Result<Output> {
 /// Returns the id in a credential of the form `<prefix>.<id>.<secret>`. The text may be a whole header
 /// or command line.
 fn credential_id(text: &str, prefix: &str) -> Option<TokenId> {
-    let mut words = text.split(|it: char| it.is_whitespace() || "\"'=".contains(it));
+    let mut words = text.split(|letter: char| letter.is_whitespace() || "\"'=".contains(letter));
     words.find_map(|word| TokenId::parse(word.strip_prefix(prefix)?.split('.').next()?))
 }
 
@@ -135,9 +135,9 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     };
     let created: Vec<_> = activity
         .iter()
-        .flat_map(|it| &it.principals)
+        .flat_map(|activity| &activity.principals)
         .map(String::as_str)
-        .filter(|it| *it != id)
+        .filter(|principal| *principal != id)
         .collect();
     let in_details: Vec<_> = activity
         .iter()
@@ -151,8 +151,11 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     let title = names.names.get(id).map_or(id, String::as_str);
     let is_gone =
         |id: &str| (id.starts_with("token:") || id.starts_with("machine:")) && !names.exists(id);
-    let remaining: Vec<_> =
-        [id].into_iter().chain(created.iter().copied()).filter(|it| !is_gone(it)).collect();
+    let remaining: Vec<_> = [id]
+        .into_iter()
+        .chain(created.iter().copied())
+        .filter(|principal| !is_gone(principal))
+        .collect();
     let may_revoke = match remaining.first() {
         Some(first) => may_revoke(context, &names, first).await?,
         None => false,
@@ -243,7 +246,7 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
         "Last" => { (time(context, action.last_at)) }
         "Risk", "pinned" => { @if let Some(risk) = action.risk { (badge(risk)) } }
     };
-    let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
+    let risks: BTreeSet<_> = activity.actions.iter().filter_map(|action| action.risk).collect();
     html! {
         @if let Some(leaf) = activity.next_leaf.filter(|_| context.parameter("all").is_empty()) {
             @let parameters = ["id", "namespace", "from", "to", "done"];
@@ -365,8 +368,8 @@ fn revoke_dialog(
 /// Revokes every chosen principal that it can, and then reports those that it could not.
 pub(crate) async fn revoke(context: &Context) -> Result<Output> {
     let chosen: Vec<_> = (0..ROWS_SHOWN)
-        .map(|it| context.parameter(&format!("revoke-{it}")))
-        .filter(|it| !it.is_empty())
+        .map(|row| context.parameter(&format!("revoke-{row}")))
+        .filter(|id| !id.is_empty())
         .collect();
     if chosen.is_empty() {
         return Err(problem(
@@ -394,8 +397,9 @@ pub(crate) async fn revoke(context: &Context) -> Result<Output> {
             }
         };
         // A child token is revoked together with its parent.
-        failures
-            .extend(result.err().filter(|it| it.code != Code::NotFound).map(|error| (id, error)));
+        failures.extend(
+            result.err().filter(|error| error.code != Code::NotFound).map(|error| (id, error)),
+        );
     }
     if let Some((_, first)) = failures.first() {
         let list: Vec<_> = failures.iter().map(|(id, error)| format!("{id} ({error})")).collect();

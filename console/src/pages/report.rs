@@ -50,7 +50,7 @@ pub(crate) async fn download(context: &Context) -> Result<Output> {
         .api
         .send(Method::POST, Url::new("/v1/audit/report"), Some(json!(period)))
         .await?
-        .split_inclusive(|it| *it == b'\n')
+        .split_inclusive(|byte| *byte == b'\n')
     {
         files.push(parse(line)?)?;
     }

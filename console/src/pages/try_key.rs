@@ -23,7 +23,10 @@ pub(super) fn operations(context: &Context, key: &Key) -> Vec<(Right, &'static s
         (Right::Decrypt, "Decrypt", can_decrypt && has_purpose(Purpose::EncryptDecrypt)),
         (Right::Sign, "Sign", is_enabled && has_purpose(Purpose::SignVerify)),
     ];
-    all.into_iter().filter(|it| it.2 && context.may_on_key(it.0)).map(|it| (it.0, it.1)).collect()
+    all.into_iter()
+        .filter(|operation| operation.2 && context.may_on_key(operation.0))
+        .map(|operation| (operation.0, operation.1))
+        .collect()
 }
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
@@ -31,7 +34,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     let page = Url::key_page(context.parameter("namespace"), &key.name);
     let operations = operations(context, &key);
     let result = if context.request.is_post { Some(perform(context).await) } else { None };
-    let error = result.as_ref().and_then(|it| it.as_ref().err());
+    let error = result.as_ref().and_then(|result| result.as_ref().err());
     let content = html! {
         p.breadcrumb { a href="/ui/keys" { "Keys" } " / " a href=(page) { (key.name) } }
         h1 { "Try " (key.name) }
@@ -43,10 +46,10 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 (csrf_field(context))
                 // Browsers drop the first line break of a text area.
                 label {
-                    "Text" @if operations.iter().any(|it| it.0 == Right::Decrypt) { ", or a ciphertext in base64" }
+                    "Text" @if operations.iter().any(|operation| operation.0 == Right::Decrypt) { ", or a ciphertext in base64" }
                     textarea name="text" rows="4" autofocus { "\n" (context.request.raw("text")) }
                 }
-                @if operations.iter().any(|it| it.0 != Right::Sign) {
+                @if operations.iter().any(|operation| operation.0 != Right::Sign) {
                     label {
                         "Associated data (optional; decrypting needs the same)"
                         input name="aad" value=(context.request.raw("aad"));

@@ -38,7 +38,7 @@ pub(crate) struct Target {
 
 impl From<Option<Key>> for Target {
     fn from(key: Option<Key>) -> Self {
-        Self { name: key.as_ref().map_or_else(KeyName::placeholder, |it| it.name.clone()), key }
+        Self { name: key.as_ref().map_or_else(KeyName::placeholder, |key| key.name.clone()), key }
     }
 }
 
@@ -64,7 +64,7 @@ impl Target {
     pub(crate) fn id(&self) -> Result<KeyId, AwsError> {
         self.key
             .as_ref()
-            .map(|it| it.id)
+            .map(|key| key.id)
             .ok_or_else(|| Code::NotFound.with("The key does not exist."))
     }
 }
@@ -176,11 +176,12 @@ impl Call<'_> {
                 }
                 Ok(KeyReference::Unknown) | Err(_) => text.to_owned(),
             });
-        match error.service().map(|it| (it, it.detail())) {
+        match error.service().map(|cause| (cause, cause.detail())) {
             Some((Error::Forbidden, _)) => {
                 let user = self.principal.arn(self.account.id);
                 let operation = self.operation.name;
-                let resource = resource.map(|it| format!(" on resource: {it}")).unwrap_or_default();
+                let resource =
+                    resource.map(|arn| format!(" on resource: {arn}")).unwrap_or_default();
                 Code::AccessDenied.with(format!(
                     "User: {user} is not authorized to perform: kms:{operation}{resource}"
                 ))
@@ -190,8 +191,8 @@ impl Call<'_> {
                 Code::NotFound.with(
                     resource
                         .filter(|_| is_only_key)
-                        .map_or("The key does not exist".into(), |it| {
-                            format!("Key '{it}' does not exist")
+                        .map_or("The key does not exist".into(), |arn| {
+                            format!("Key '{arn}' does not exist")
                         }),
                 )
             }

@@ -152,7 +152,7 @@ impl AwsError {
 
     /// Reports a validation error on one of `fields` as `code`. Other errors stay unchanged.
     pub(crate) fn for_fields(self, fields: &[&str], code: Code) -> Self {
-        match self.service().map(|it| (it, it.detail())) {
+        match self.service().map(|error| (error, error.detail())) {
             Some((error, Some(ErrorDetail::Field { name }))) if fields.contains(&&name[..]) => {
                 code.with(error.to_string())
             }

@@ -36,7 +36,7 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, AwsError> {
         return Err(Code::Serialization.invalid("The body must be a JSON object."));
     }
     serde_json::from_slice(body).map_err(|error| {
-        match error.to_string().strip_prefix("missing field `").and_then(|it| it.split_once('`')) {
+        match error.to_string().strip_prefix("missing field `").and_then(|rest| rest.split_once('`')) {
             Some((member, _)) => missing(member),
             None => Code::Serialization.invalid(format!("The body is not valid JSON, or the member that ends at column {} has the wrong type.", error.column())),
         }
@@ -70,7 +70,7 @@ pub(crate) fn number(
     value: i64,
     allowed: RangeInclusive<u16>,
 ) -> Result<u16, AwsError> {
-    let number = u16::try_from(value).ok().filter(|it| allowed.contains(it));
+    let number = u16::try_from(value).ok().filter(|number| allowed.contains(number));
     number.ok_or_else(|| {
         violation(
             member,
@@ -85,7 +85,7 @@ pub(crate) fn one_of<T: Copy>(
     name: &str,
     table: &[(&str, T)],
 ) -> Result<T, AwsError> {
-    table.iter().find(|(it, _)| *it == name).map(|(_, value)| *value).ok_or_else(|| {
+    table.iter().find(|(known, _)| *known == name).map(|(_, value)| *value).ok_or_else(|| {
         let names: Vec<_> = table.iter().map(|(name, _)| *name).collect();
         violation(member, format_args!("satisfy enum value set: [{}]", names.join(", ")))
     })
@@ -113,7 +113,8 @@ impl PageInput {
     /// `list` names the operation. Page markers contain that name, so that another list rejects them.
     pub(crate) fn page(&self, list: &str, default: u16, max: u16) -> Result<Page, AwsError> {
         // The service model allows 1,000 for every list.
-        let size = self.limit.map_or(Ok(default), |it| number("Limit", it, 1..=1_000))?.min(max);
+        let size =
+            self.limit.map_or(Ok(default), |limit| number("Limit", limit, 1..=1_000))?.min(max);
         let decode = |marker| {
             Some(
                 String::from_utf8(URL_SAFE_NO_PAD.decode(marker).ok()?)
@@ -122,8 +123,11 @@ impl PageInput {
                     .to_owned(),
             )
         };
-        let after =
-            self.marker.as_ref().map(|it| decode(it).ok_or_else(invalid_marker)).transpose()?;
+        let after = self
+            .marker
+            .as_ref()
+            .map(|marker| decode(marker).ok_or_else(invalid_marker))
+            .transpose()?;
         Ok(Page { size: size.into(), after })
     }
 }

@@ -122,7 +122,7 @@ static UNKNOWN: Operation = Operation {
 /// Finds the operation for the value of `X-Amz-Target`.
 pub(crate) fn find(target: &[u8]) -> &'static Operation {
     let name = target.strip_prefix(b"TrentService.");
-    OPERATIONS.iter().find(|it| Some(it.name.as_bytes()) == name).unwrap_or(&UNKNOWN)
+    OPERATIONS.iter().find(|operation| Some(operation.name.as_bytes()) == name).unwrap_or(&UNKNOWN)
 }
 
 async fn unsupported(call: &Call<'_>) -> HandlerResult {

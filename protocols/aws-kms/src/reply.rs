@@ -174,7 +174,7 @@ fn push_element(xml: &mut String, name: &str, text: &str) {
 /// AWS leaves out the members that have no value.
 fn drop_nulls(value: &mut Value) {
     if let Value::Object(members) = value {
-        members.retain(|_, it| !it.is_null());
+        members.retain(|_, value| !value.is_null());
         members.values_mut().for_each(drop_nulls);
     } else if let Value::Array(items) = value {
         items.iter_mut().for_each(drop_nulls);

@@ -85,10 +85,9 @@ async fn serve_operation(
 ) -> Response {
     let started_at = Instant::now();
     let target = head.headers.get("x-amz-target").map(HeaderValue::as_bytes);
-    let is_form = head
-        .headers
-        .get(CONTENT_TYPE)
-        .is_some_and(|it| it.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
+    let is_form = head.headers.get(CONTENT_TYPE).is_some_and(|media_type| {
+        media_type.as_bytes().starts_with(b"application/x-www-form-urlencoded")
+    });
     let is_sts = target.is_none() && is_form;
     let operation =
         if is_sts { &GET_CALLER_IDENTITY } else { operations::find(target.unwrap_or_default()) };
@@ -114,11 +113,11 @@ async fn serve_authenticated(
     (client, ids): (&ClientInfo, &RequestIds),
     (service, operation): (&'static str, &'static Operation),
 ) -> CompletedRequest<Reply, AwsError> {
-    let signed = sigv4::parse(head, service).map(|it| it.map(Arc::new));
+    let signed = sigv4::parse(head, service).map(|signed| signed.map(Arc::new));
     let signature = signed.as_ref().ok().cloned().flatten();
     let credential = signed
-        .map(|it| {
-            it.map_or_else(|| Credential::registered(&client.certificates), Credential::Signed)
+        .map(|signed| {
+            signed.map_or_else(|| Credential::registered(&client.certificates), Credential::Signed)
         })
         .map_err(RequestError::Unauthenticated);
     let incoming = IncomingRequest {

@@ -17,7 +17,7 @@ const MONTHS: [&str; 12] =
 
 /// Whether a request has a well-formed signature for KMS. For fuzzing.
 pub fn has_valid_signature_form(head: &Parts) -> bool {
-    parse(head, "kms").is_ok_and(|it| it.is_some())
+    parse(head, "kms").is_ok_and(|signed| signed.is_some())
 }
 
 /// Returns what a request's signature covers, or `None` if it has no `Authorization` header.
@@ -33,8 +33,9 @@ pub(crate) fn parse(head: &Parts, service: &str) -> Result<Option<SignedRequest>
         incomplete("The Authorization header must use the algorithm AWS4-HMAC-SHA256.")
     })?;
     let parameter = |name: &str| {
-        let found =
-            parameters.split(',').find_map(|it| it.trim().strip_prefix(name)?.strip_prefix('='));
+        let found = parameters
+            .split(',')
+            .find_map(|parameter| parameter.trim().strip_prefix(name)?.strip_prefix('='));
         found
             .ok_or_else(|| incomplete(format!("Authorization header requires '{name}' parameter.")))
     };
@@ -50,7 +51,8 @@ pub(crate) fn parse(head: &Parts, service: &str) -> Result<Option<SignedRequest>
     };
     let signed = SignedRequest {
         access_key_id: access_key_id.into(),
-        session_token: single_header(head, "x-amz-security-token")?.map(|it| it.to_owned().into()),
+        session_token: single_header(head, "x-amz-security-token")?
+            .map(|token| token.to_owned().into()),
         timestamp: timestamp(head)?,
         region: region.into(),
         service: service.into(),
@@ -59,7 +61,7 @@ pub(crate) fn parse(head: &Parts, service: &str) -> Result<Option<SignedRequest>
         // Any other text is a signature that does not match.
         signature: hex::decode(signature)
             .ok()
-            .and_then(|it| it.try_into().ok())
+            .and_then(|bytes| bytes.try_into().ok())
             .unwrap_or_default(),
         body_digest: OnceLock::new(),
     };
@@ -85,7 +87,7 @@ fn incomplete(message: impl Into<String>) -> AwsError {
 
 fn single_header<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, AwsError> {
     let mut values = head.headers.get_all(name).iter();
-    match (values.next().map(|it| it.to_str()), values.next()) {
+    match (values.next().map(|value| value.to_str()), values.next()) {
         (None, _) => Ok(None),
         (Some(Ok(text)), None) => Ok(Some(text.trim())),
         (Some(_), _) => {
@@ -108,7 +110,7 @@ fn timestamp(head: &Parts) -> Result<String, AwsError> {
     else {
         return Ok(text.into());
     };
-    let month = MONTHS.iter().position(|it| *it == month).map_or(0, |it| it + 1);
+    let month = MONTHS.iter().position(|name| *name == month).map_or(0, |index| index + 1);
     Ok(format!("{year}{month:02}{day:0>2}T{}Z", time.replace(':', "")))
 }
 
@@ -117,18 +119,18 @@ fn canonical_query(query: &str) -> String {
         |text| percent_encode(&percent_decode_str(text).collect::<Vec<_>>(), RESERVED).to_string();
     let pairs = query
         .split('&')
-        .filter(|it| !it.is_empty())
-        .map(|it| it.split_once('=').unwrap_or((it, "")));
+        .filter(|pair| !pair.is_empty())
+        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let mut pairs: Vec<_> = pairs.map(|(name, value)| [encode(name), encode(value)]).collect();
     pairs.sort_unstable();
-    pairs.iter().map(|it| it.join("=")).collect::<Vec<_>>().join("&")
+    pairs.iter().map(|pair| pair.join("=")).collect::<Vec<_>>().join("&")
 }
 
 fn canonical_head(head: &Parts, query: &str, names: &str) -> Result<Zeroizing<Vec<u8>>, AwsError> {
     let signed: Vec<_> = names.split(';').collect();
     // A repeated name would multiply the size of the canonical request.
     if !signed.is_sorted_by(|one, next| one < next)
-        || names.bytes().any(|it| it.is_ascii_uppercase())
+        || names.bytes().any(|byte| byte.is_ascii_uppercase())
     {
         return Err(incomplete("SignedHeaders must be lower-case, sorted and distinct."));
     }
@@ -136,9 +138,9 @@ fn canonical_head(head: &Parts, query: &str, names: &str) -> Result<Zeroizing<Ve
         .headers
         .keys()
         .map(HeaderName::as_str)
-        .filter(|it| it.starts_with("x-amz-"))
+        .filter(|name| name.starts_with("x-amz-"))
         .chain(["host"]);
-    if let Some(name) = required.find(|it| signed.binary_search(it).is_err()) {
+    if let Some(name) = required.find(|name| signed.binary_search(name).is_err()) {
         return Err(incomplete(format!(
             "'{name}' must be a 'SignedHeader' in the AWS Authorization."
         )));
@@ -157,11 +159,11 @@ fn canonical_head(head: &Parts, query: &str, names: &str) -> Result<Zeroizing<Ve
             .get_all(name)
             .iter()
             .map(HeaderValue::as_bytes)
-            .chain(host.map(|it| it.as_str().as_bytes()));
+            .chain(host.map(|host| host.as_str().as_bytes()));
         for (position, value) in values.enumerate() {
             text.extend((position > 0).then_some(b','));
             for (position, word) in
-                value.split(u8::is_ascii_whitespace).filter(|it| !it.is_empty()).enumerate()
+                value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).enumerate()
             {
                 text.extend((position > 0).then_some(&b' ').into_iter().chain(word));
             }
@@ -182,14 +184,13 @@ mod tests {
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential=AKIA/20260102/r/kms/aws4_request,SignedHeaders={names}, Signature=00"
         );
-        let request = headers
-            .iter()
-            .fold(Request::post(uri).header(AUTHORIZATION, authorization), |it, (name, value)| {
-                it.header(*name, *value)
-            });
+        let request = headers.iter().fold(
+            Request::post(uri).header(AUTHORIZATION, authorization),
+            |builder, (name, value)| builder.header(*name, *value),
+        );
         parse(&request.body(()).unwrap().into_parts().0, "kms")
             .map(Option::unwrap)
-            .map_err(|it| it.parts(false).0)
+            .map_err(|error| error.parts(false).0)
     }
 
     #[test]

@@ -83,11 +83,16 @@ pub(crate) fn describe(algorithm: A, purpose: Purpose) -> Map<String, Value> {
     let (member, names): (_, Vec<_>) = match purpose {
         Purpose::SignVerify | Purpose::SignAndEncrypt => (
             "SigningAlgorithms",
-            SIGNING.iter().filter(|it| signs_with(algorithm, it.1)).map(|it| it.0).collect(),
+            SIGNING
+                .iter()
+                .filter(|entry| signs_with(algorithm, entry.1))
+                .map(|entry| entry.0)
+                .collect(),
         ),
-        Purpose::Mac => {
-            ("MacAlgorithms", MACS.iter().filter(|it| it.1 == algorithm).map(|it| it.0).collect())
-        }
+        Purpose::Mac => (
+            "MacAlgorithms",
+            MACS.iter().filter(|entry| entry.1 == algorithm).map(|entry| entry.0).collect(),
+        ),
         Purpose::KeyAgreement => ("KeyAgreementAlgorithms", vec!["ECDH"]),
         Purpose::Encapsulate => ("EncapsulationAlgorithms", vec!["ML_KEM"]),
         Purpose::EncryptDecrypt
@@ -100,8 +105,8 @@ pub(crate) fn describe(algorithm: A, purpose: Purpose) -> Map<String, Value> {
             "EncryptionAlgorithms",
             ENCRYPTION
                 .iter()
-                .filter(|it| it.1.is_some() == algorithm.has_public_key())
-                .map(|it| it.0)
+                .filter(|entry| entry.1.is_some() == algorithm.has_public_key())
+                .map(|entry| entry.0)
                 .collect(),
         ),
     };

@@ -54,7 +54,9 @@ pub(crate) async fn serve(
         return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "POST")]).into_response();
     }
     let credential = match sigv4::parse(head, XKS_SERVICE) {
-        Ok(signed) => Ok(signed.map_or(Credential::None, |it| Credential::Signed(Arc::new(it)))),
+        Ok(signed) => {
+            Ok(signed.map_or(Credential::None, |signed| Credential::Signed(Arc::new(signed))))
+        }
         Err(error) => Err(RequestError::Unauthenticated(
             ErrorName::AuthenticationFailed.with(error.parts(false).1),
         )),

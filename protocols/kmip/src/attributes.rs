@@ -120,8 +120,9 @@ definitions! {
 pub(crate) const CUSTOM_PREFIX: &str = "x-";
 
 /// The definitions with their names in KMIP 1, which are those of their tags.
-static NAMED: std::sync::LazyLock<Vec<(String, &Definition)>> =
-    std::sync::LazyLock::new(|| DEFINITIONS.iter().map(|it| (it.tag.to_string(), it)).collect());
+static NAMED: std::sync::LazyLock<Vec<(String, &Definition)>> = std::sync::LazyLock::new(|| {
+    DEFINITIONS.iter().map(|definition| (definition.tag.to_string(), definition)).collect()
+});
 
 pub(crate) fn definition_named(name: &str) -> Option<&'static Definition> {
     NAMED.iter().find(|(known, _)| known == name).map(|(_, definition)| *definition)
@@ -169,20 +170,22 @@ impl Attribute {
     }
 
     pub(crate) fn access(&self) -> Access {
-        self.definition().map_or(Access::Multiple, |it| it.access)
+        self.definition().map_or(Access::Multiple, |definition| definition.access)
     }
 
     pub(crate) fn exists_in(&self, version: Version) -> bool {
-        self.definition().is_none_or(|it| (it.versions.0..=it.versions.1).contains(&version))
+        self.definition().is_none_or(|definition| {
+            (definition.versions.0..=definition.versions.1).contains(&version)
+        })
     }
 
     pub(crate) fn is_returned_only_by_name(&self, version: Version) -> bool {
         self.definition()
-            .and_then(|it| it.by_name_only)
+            .and_then(|definition| definition.by_name_only)
             .is_some_and(|(first, last)| (first..=last).contains(&version))
     }
 
     fn definition(&self) -> Option<&'static Definition> {
-        DEFINITIONS.iter().find(|it| it.tag == self.item.tag)
+        DEFINITIONS.iter().find(|definition| definition.tag == self.item.tag)
     }
 }

@@ -58,12 +58,12 @@ async fn run_item(session: &mut Session<'_>, item: &RequestItem<'_>) -> Result<V
     };
     let result = match result {
         Err(failure) if !failure.is_from_gateway => {
-            Err(session.reject(operation.and_then(|it| it.action), failure).await)
+            Err(session.reject(operation.and_then(|operation| operation.action), failure).await)
         }
         result => result,
     };
     let outcome = if result.is_ok() { "success" } else { "failure" };
-    OPERATIONS.of(&[operation.map_or("unsupported", |it| it.label), outcome]).inc();
+    OPERATIONS.of(&[operation.map_or("unsupported", |operation| operation.label), outcome]).inc();
     gateway::Protocol::Kmip.count_request(result.is_ok(), started_at.elapsed());
     result
 }

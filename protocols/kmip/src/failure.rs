@@ -226,7 +226,7 @@ mod tests {
         ];
         for (error, codes) in cases {
             let reason = Failure::from(error.clone()).reason;
-            assert_eq!([V1_2, V1_4, V2_1].map(|it| reason.code(it)), codes, "{error}");
+            assert_eq!([V1_2, V1_4, V2_1].map(|version| reason.code(version)), codes, "{error}");
         }
     }
 

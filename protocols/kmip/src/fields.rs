@@ -40,7 +40,10 @@ fields! {
 
 fn time(seconds: i64) -> Option<Time> {
     const YEAR_10000: u64 = 253_402_300_800;
-    u64::try_from(seconds).ok().filter(|it| *it < YEAR_10000).map(|it| Time(it * 1000))
+    u64::try_from(seconds)
+        .ok()
+        .filter(|seconds| *seconds < YEAR_10000)
+        .map(|seconds| Time(seconds * 1000))
 }
 
 pub(crate) fn date_time(time: Time) -> Value {

@@ -134,7 +134,7 @@ mod tests {
         let oversized = message(tag::REQUEST_MESSAGE, tag::DATA.bytes(&vec![0; MESSAGE_MAX]));
         let deep = message(
             tag::REQUEST_MESSAGE,
-            (0..40).fold(tag::DATA.integer(0), |it, _| tag::DATA.structure([it])),
+            (0..40).fold(tag::DATA.integer(0), |inner, _| tag::DATA.structure([inner])),
         );
         let response = message(tag::RESPONSE_MESSAGE, tag::DATA.integer(0));
         let cases: [(&[u8], _, _, _); 6] = [

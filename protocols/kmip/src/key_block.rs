@@ -122,8 +122,9 @@ pub(crate) fn formats(
     description: Option<KmipDescription>,
 ) -> Vec<u32> {
     use key_format::{EC_PRIVATE_KEY, OPAQUE, PKCS1, PKCS8, RAW, TRANSPARENT_SYMMETRIC_KEY, X509};
-    let registered = description.and_then(|it| it.key_format);
-    let is_symmetric = description.is_some_and(|it| it.object_type == object_type::SYMMETRIC_KEY);
+    let registered = description.and_then(|description| description.key_format);
+    let is_symmetric = description
+        .is_some_and(|description| description.object_type == object_type::SYMMETRIC_KEY);
     let is_opaque = algorithm == Algorithm::Opaque;
     let mut formats = match (algorithm.family(), purpose == Purpose::PublicOnly) {
         (Family::Rsa, true) => vec![PKCS1, X509],
@@ -176,9 +177,11 @@ pub(crate) fn render(
             let mut block = vec![tag::KEY_FORMAT_TYPE.enumeration(format), key_value];
             if description.object_type != object_type::SECRET_DATA {
                 block.extend(
-                    description.algorithm.map(|it| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(it)),
+                    description
+                        .algorithm
+                        .map(|number| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(number)),
                 );
-                block.extend(description.bits.map(|it| tag::CRYPTOGRAPHIC_LENGTH.integer(it)));
+                block.extend(description.bits.map(|bits| tag::CRYPTOGRAPHIC_LENGTH.integer(bits)));
             }
             tag::KEY_BLOCK.structure(block.into_iter().chain(wrapping))
         }

@@ -69,7 +69,7 @@ impl<'a> Request<'a> {
             return Err(Reason::InvalidMessage.because(message));
         }
         let response_max =
-            header.optional::<usize>(tag::MAXIMUM_RESPONSE_SIZE)?.filter(|it| *it > 0);
+            header.optional::<usize>(tag::MAXIMUM_RESPONSE_SIZE)?.filter(|size| *size > 0);
         Ok(Self {
             version,
             header,

@@ -122,7 +122,7 @@ fn own_parameters(fields: &Item) -> Result<Option<&Item>, Failure> {
     }
     Ok(fields
         .optional::<&Item>(tag::CRYPTOGRAPHIC_PARAMETERS)?
-        .filter(|it| !it.children().is_empty()))
+        .filter(|parameters| !parameters.children().is_empty()))
 }
 
 /// The result of a batch with one item.
@@ -151,7 +151,7 @@ mod tests {
             table.lines().filter_map(|line| line.strip_prefix("| ")?.split(" |").next()).skip(1);
         let label = |name: &str| name.to_lowercase().replace('-', "").replace(' ', "_");
         let mut listed: Vec<_> = cells.flat_map(|cell| cell.split(", ")).map(label).collect();
-        let mut supported: Vec<_> = OPERATIONS.iter().map(|it| it.label).collect();
+        let mut supported: Vec<_> = OPERATIONS.iter().map(|operation| operation.label).collect();
         listed.sort_unstable();
         supported.sort_unstable();
         assert_eq!(listed, supported);

@@ -50,7 +50,7 @@ fn unsupported(message: &str) -> Failure {
 pub(crate) fn cipher(parameters: &Item) -> Result<Cipher, Failure> {
     if parameters
         .optional(tag::CRYPTOGRAPHIC_ALGORITHM)?
-        .is_some_and(|it: u32| it != algorithm::AES)
+        .is_some_and(|number: u32| number != algorithm::AES)
     {
         return Err(Reason::BadParameters
             .because("the Cryptographic Algorithm must be AES, like the key's"));
@@ -161,7 +161,9 @@ fn function_of(number: u32) -> Option<HashFunction> {
 }
 
 fn scheme(parameters: &Item, hash: u32, kind: SchemeKind) -> Result<Scheme, Failure> {
-    if parameters.optional(tag::MASK_GENERATOR_HASHING_ALGORITHM)?.is_some_and(|it: u32| it != hash)
+    if parameters
+        .optional(tag::MASK_GENERATOR_HASHING_ALGORITHM)?
+        .is_some_and(|mask_hash: u32| mask_hash != hash)
     {
         return Err(unsupported(
             "the Mask Generator Hashing Algorithm must be the Hashing Algorithm",

@@ -52,8 +52,8 @@ impl Template {
         };
         // An end that has passed would make the new object useless.
         let end = |date| shift(date).filter(|date| *date > now);
-        let is_inherited = |it: &&model::Attribute| {
-            ![tag::LINK, tag::REVOCATION_REASON].iter().any(|tag| it.name == tag.to_string())
+        let is_inherited = |attribute: &&model::Attribute| {
+            ![tag::LINK, tag::REVOCATION_REASON].iter().any(|tag| attribute.name == tag.to_string())
         };
         let limits = old.key.lifecycle.limits;
         Self {
@@ -126,7 +126,7 @@ impl Template {
                     self.stored.push(new);
                     // Checked for each attribute, so that a huge list does not take quadratic time.
                     model::Attribute::check_all(&self.stored)
-                        .map_err(|it| Reason::InvalidField.because(it.to_string()))?;
+                        .map_err(|error| Reason::InvalidField.because(error.to_string()))?;
                 }
             },
         }

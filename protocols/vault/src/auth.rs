@@ -48,7 +48,7 @@ pub(crate) async fn log_in_with_jwt(call: &Call<'_>, method: LoginMethod) -> Han
     let login = LoginRequest {
         method,
         text,
-        of: issuer.map(|it| it.to_string()),
+        of: issuer.map(|issuer| issuer.to_string()),
         ttl: None,
         is_renewable: false,
     };
@@ -96,7 +96,8 @@ fn token_id(text: &str) -> Option<TokenId> {
 
 /// The sorted names of roles, with the policy `default` that every Vault token has.
 pub(crate) fn policies<'a>(roles: impl IntoIterator<Item = &'a TokenRole>) -> Vec<&'static str> {
-    let mut names: Vec<_> = roles.into_iter().map(|it| it.as_str()).chain(["default"]).collect();
+    let mut names: Vec<_> =
+        roles.into_iter().map(|role| role.as_str()).chain(["default"]).collect();
     names.sort_unstable();
     names
 }

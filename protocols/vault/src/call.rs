@@ -161,5 +161,5 @@ impl NamedKey {
 
 pub(crate) fn query(head: &Parts, name: &str) -> Option<String> {
     let pairs: Vec<(String, String)> = serde_urlencoded::from_str(head.uri.query()?).ok()?;
-    pairs.into_iter().find(|(it, _)| it == name).map(|(_, value)| value)
+    pairs.into_iter().find(|(key, _)| key == name).map(|(_, value)| value)
 }

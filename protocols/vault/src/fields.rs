@@ -69,7 +69,7 @@ impl<'a> Fields<'a> {
     /// The sorted names that are not among the space-separated `known` ones.
     pub(crate) fn unknown(&self, known: &str) -> Vec<&str> {
         let names = self.0.keys().map(|name| &*name.0);
-        names.filter(|name| !known.split(' ').any(|it| it == *name)).collect()
+        names.filter(|name| !known.split(' ').any(|field| field == *name)).collect()
     }
 
     fn raw(&self, name: &str) -> Option<&'a str> {
@@ -131,7 +131,7 @@ impl<'a> Fields<'a> {
 
     /// Reads `key_version`. `None` selects the primary version.
     pub(crate) fn key_version(&self) -> Result<Option<Version>, VaultError> {
-        Ok(self.version("key_version")?.filter(|it| it.0 > 0))
+        Ok(self.version("key_version")?.filter(|version| version.0 > 0))
     }
 
     /// Reads a number of seconds, or a duration such as `1h30m`.
@@ -149,11 +149,13 @@ impl<'a> Fields<'a> {
             .raw(name)
             .and_then(|raw| serde_json::from_str::<Vec<&RawValue>>(raw).ok())
         {
-            Some(items) => items.iter().map(|it| scalar(it.get()).map(Cow::into_owned)).collect(),
-            None => Some(self.text(name)?.split(',').map(|it| it.trim().to_owned()).collect()),
+            Some(items) => {
+                items.iter().map(|item| scalar(item.get()).map(Cow::into_owned)).collect()
+            }
+            None => Some(self.text(name)?.split(',').map(|item| item.trim().to_owned()).collect()),
         };
         let mut items: Vec<String> = items.ok_or_else(|| expected(name, "a list of strings"))?;
-        items.retain(|it| !it.is_empty());
+        items.retain(|item| !item.is_empty());
         Ok(items)
     }
 
@@ -184,7 +186,7 @@ impl<'a> Fields<'a> {
             0 => Err(VaultError::invalid("missing batch input to process")),
             1..=BATCH_MAX => items
                 .iter()
-                .map(|it| serde_json::from_str(it.get()).map_err(not_a_list))
+                .map(|item| serde_json::from_str(item.get()).map_err(not_a_list))
                 .collect::<Result<_, _>>()
                 .map(Some),
             count => Err(VaultError::invalid(format!(
@@ -253,11 +255,12 @@ fn expected(name: &str, kind: &str) -> VaultError {
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
 fn duration(text: &str) -> Option<Span> {
-    let is_numeric = |it: char| it.is_ascii_digit() || it == '.';
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
     let mut rest = text;
     let mut total = 0.0;
     while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|it| !is_numeric(it)).unwrap_or(rest.len()));
+        let (number, tail) =
+            rest.split_at(rest.find(|letter| !is_numeric(letter)).unwrap_or(rest.len()));
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
         let unit = if number.len() == text.len() { "s" } else { unit };
         total += number.parse::<f64>().ok()? * UNITS.iter().find(|(name, _)| *name == unit)?.1;
@@ -275,7 +278,7 @@ pub fn is_valid_body(body: &[u8]) -> bool {
             let _ = (
                 fields.secret(name),
                 fields.reject(&[name]),
-                fields.text(name).map(|it| values::VaultText::decode(it.as_bytes())),
+                fields.text(name).map(|text| values::VaultText::decode(text.as_bytes())),
             );
         }
     };
@@ -311,26 +314,32 @@ mod tests {
             ("99999999999999999999", None),
             ("[1]", None),
         ] {
-            let expected = seconds.map(|it| Some(Span(it * 1_000)));
-            assert_eq!(read(value, |it| it.duration("a")), expected, "{value}");
+            let expected = seconds.map(|seconds| Some(Span(seconds * 1_000)));
+            assert_eq!(read(value, |fields| fields.duration("a")), expected, "{value}");
         }
     }
 
     #[test]
     fn scalars_may_be_strings() {
-        assert_eq!(read(r#""256""#, |it| it.integer("a")), Some(Some(256)));
-        assert_eq!(read("null", |it| it.integer("a")), Some(None));
-        assert_eq!(read("1.5", |it| it.integer("a")), None);
-        assert_eq!(read("1", |it| it.flag("a")), Some(true));
-        assert_eq!(read(r#""yes""#, |it| it.flag("a")), None);
-        assert_eq!(read(r#""x, y""#, |it| it.list("a")), Some(vec!["x".into(), "y".into()]));
-        assert_eq!(read(r#"["x,y"]"#, |it| it.list("a")), Some(vec!["x,y".into()]));
+        assert_eq!(read(r#""256""#, |fields| fields.integer("a")), Some(Some(256)));
+        assert_eq!(read("null", |fields| fields.integer("a")), Some(None));
+        assert_eq!(read("1.5", |fields| fields.integer("a")), None);
+        assert_eq!(read("1", |fields| fields.flag("a")), Some(true));
+        assert_eq!(read(r#""yes""#, |fields| fields.flag("a")), None);
+        assert_eq!(
+            read(r#""x, y""#, |fields| fields.list("a")),
+            Some(vec!["x".into(), "y".into()])
+        );
+        assert_eq!(read(r#"["x,y"]"#, |fields| fields.list("a")), Some(vec!["x,y".into()]));
     }
 
     #[test]
     fn base64_may_have_line_breaks_and_escapes_but_needs_its_padding() {
-        assert_eq!(read(r#""YW\r\nJj\/w==\n""#, |it| it.bytes("a")), Some(b"abc\xff".to_vec()));
-        assert_eq!(read(r#""YQ""#, |it| it.bytes("a")), None);
+        assert_eq!(
+            read(r#""YW\r\nJj\/w==\n""#, |fields| fields.bytes("a")),
+            Some(b"abc\xff".to_vec())
+        );
+        assert_eq!(read(r#""YQ""#, |fields| fields.bytes("a")), None);
     }
 
     #[test]
@@ -348,7 +357,11 @@ mod tests {
             ("-1", false),
             ("[]", false),
         ] {
-            assert_eq!(read(value, |it| it.reject(&["a"])).is_some(), is_accepted, "{value}");
+            assert_eq!(
+                read(value, |fields| fields.reject(&["a"])).is_some(),
+                is_accepted,
+                "{value}"
+            );
         }
     }
 

@@ -11,10 +11,10 @@ use crate::error::{KeyOperation, VaultError};
 use crate::reply::{Datum, Object, Reply, plain};
 
 pub(crate) async fn read(call: &Call<'_>) -> HandlerResult {
-    let version = call.query("version").map(|it| it.parse().map(Version)).transpose();
+    let version = call.query("version").map(|text| text.parse().map(Version)).transpose();
     let version = version.map_err(|_| VaultError::invalid("`version` must be a whole number"))?;
     let item = ExportItem {
-        version: version.filter(|it| it.0 > 0),
+        version: version.filter(|version| version.0 > 0),
         format: Some(KeyFormat::Raw),
         ..ExportItem::default()
     };
@@ -60,7 +60,7 @@ pub(crate) async fn metadata(call: &Call<'_>) -> HandlerResult {
     let versions: Value = shown
         .versions
         .iter()
-        .map(|it| (it.version.to_string(), version_metadata(it.created_at)))
+        .map(|entry| (entry.version.to_string(), version_metadata(entry.created_at)))
         .collect();
     Ok(Reply::data(json!({
         "current_version": key.primary, "oldest_version": key.decrypt_from(), "max_versions": 0, "cas_required": false,

@@ -66,7 +66,8 @@ impl Datum {
 
     pub(crate) fn hex(secret: &SecretBytes) -> Self {
         let mut text = Zeroizing::new(String::with_capacity(2 * secret.len()));
-        let digits = |byte: &u8| [byte >> 4, byte & 15].map(|it| char::from_digit(it.into(), 16));
+        let digits =
+            |byte: &u8| [byte >> 4, byte & 15].map(|nibble| char::from_digit(nibble.into(), 16));
         secret.expose(|bytes| text.extend(bytes.iter().flat_map(digits).flatten()));
         Self::Secret(text)
     }
@@ -182,7 +183,7 @@ impl Reply {
             return response(status, Body::empty());
         }
         let status = if status == StatusCode::NO_CONTENT { StatusCode::OK } else { status };
-        let warnings = Some(warnings).filter(|it| !it.is_empty());
+        let warnings = Some(warnings).filter(|warnings| !warnings.is_empty());
         let envelope = Envelope {
             top_level,
             request_id,

@@ -277,10 +277,11 @@ impl Mounts {
         header: &str,
         path: &'a str,
     ) -> Result<Location<'a>, VaultError> {
-        let header = Some(header.trim_matches('/')).filter(|it| !it.is_empty() && *it != "root");
+        let header =
+            Some(header.trim_matches('/')).filter(|name| !name.is_empty() && *name != "root");
         let prefixed = || {
             let (namespace, path) = path.split_once('/').filter(|_| header.is_none())?;
-            Some((Some(namespace).filter(|it| *it != "root"), self.split(path)?))
+            Some((Some(namespace).filter(|name| *name != "root"), self.split(path)?))
         };
         let found = self.split(path).map(|found| (header, found)).or_else(prefixed);
         let (namespace, (engine, mount, rest)) =
@@ -317,7 +318,7 @@ fn check_names<'a>(
     names: impl Iterator<Item = &'a str>,
 ) -> Result<(), InvalidMount> {
     for name in names {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
         if name.split('/').any(|segment| segment.is_empty() || !segment.chars().all(is_plain)) {
             return Err(InvalidMount(format!(
                 "the mount {name:?} must be a path of letters, digits, `.`, `_` and `-`, without a slash at either end"
@@ -385,12 +386,14 @@ impl<'a> Location<'a> {
         if verb == Some(Verb::Write) && self.rest.ends_with('/') {
             return Err(VaultError::malformed("cannot write to a path ending in '/'"));
         }
-        if let Some(found) = self.routes().find(|it| Some(it.route.verb) == verb) {
+        if let Some(found) = self.routes().find(|matched| Some(matched.route.verb) == verb) {
             return Ok(found);
         }
         let is_change = !matches!(verb, Some(Verb::Read | Verb::List));
         Err(match self.engine {
-            Engine::System if MANAGEMENT.iter().any(|it| below(self.rest, it).is_some()) => {
+            Engine::System
+                if MANAGEMENT.iter().any(|prefix| below(self.rest, prefix).is_some()) =>
+            {
                 VaultError::not_served()
             }
             Engine::Kv if is_change => VaultError::unsupported_operation(),

@@ -50,7 +50,7 @@ impl HttpProtocol for VaultProtocol {
     fn token_header<'a>(&self, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
         headers
             .get("x-vault-token")
-            .filter(|it| !it.is_empty())
+            .filter(|value| !value.is_empty())
             .or_else(|| headers.get(AUTHORIZATION))
     }
 
@@ -66,7 +66,8 @@ impl HttpProtocol for VaultProtocol {
 
 /// The caller's token, from `X-Vault-Token` or `Authorization`.
 pub(crate) fn token(headers: &HeaderMap) -> Option<&[u8]> {
-    let own = headers.get("x-vault-token").map(HeaderValue::as_bytes).filter(|it| !it.is_empty());
+    let own =
+        headers.get("x-vault-token").map(HeaderValue::as_bytes).filter(|token| !token.is_empty());
     own.or_else(|| {
         let (scheme, token) =
             headers.get(AUTHORIZATION)?.as_bytes().split_at_checked("Bearer ".len())?;
@@ -105,7 +106,7 @@ async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response 
     let ids = server.gateway.request_ids(None);
     let path = percent_decode_str(head.uri.path()).decode_utf8_lossy();
     let location = server.locate(&head, &path).await;
-    let engine = location.as_ref().ok().map(|it| it.engine);
+    let engine = location.as_ref().ok().map(|location| location.engine);
     let (CompletedRequest { result, receipt }, is_public) =
         server.run(&head, body, (&client, &ids), location).await;
     let mut response = match result {
@@ -171,11 +172,11 @@ impl Server {
                 );
             }
             Err(error) => Err(error),
-            Ok(at) if query(head, "help").is_some_and(|it| !it.is_empty()) => Ok((at, None)),
+            Ok(at) if query(head, "help").is_some_and(|value| !value.is_empty()) => Ok((at, None)),
             Ok(at) => at.route(verb(head)).map(|matched| (at, Some(matched))),
         };
         let route = routed.as_ref().ok().and_then(|(_, matched)| Some(matched.as_ref()?.route));
-        let action = route.map_or(Action::Authenticate, |it| it.action);
+        let action = route.map_or(Action::Authenticate, |route| route.action);
         let credential = Credential::new(token(&head.headers).filter(|_| !action.is_public()), &[]);
         let incoming = IncomingRequest {
             protocol: Protocol::Vault,
@@ -192,7 +193,8 @@ impl Server {
             result.map_err(|error| error.classify(|| audit_target(location, matched.as_ref())))
         };
         let CompletedRequest { result, receipt } = self.gateway.serve(incoming, handle).await;
-        let result = result.map_err(|error| auth::login_error(route.map(|it| it.endpoint), error));
+        let result =
+            result.map_err(|error| auth::login_error(route.map(|route| route.endpoint), error));
         (CompletedRequest { result, receipt }, action.is_public())
     }
 
@@ -207,8 +209,11 @@ impl Server {
         if wrap_ttl.is_some_and(|ttl| !matches!(ttl, b"" | b"0" | b"0s")) {
             return Err(VaultError::malformed("response wrapping is not served"));
         }
-        let has_ciphertexts = matched.is_some_and(|it| {
-            matches!(it.route.endpoint, Endpoint::Decrypt | Endpoint::Rewrap | Endpoint::Restore)
+        let has_ciphertexts = matched.is_some_and(|matched| {
+            matches!(
+                matched.route.endpoint,
+                Endpoint::Decrypt | Endpoint::Rewrap | Endpoint::Restore
+            )
         });
         let body_max = if has_ciphertexts { CIPHERTEXTS_BODY_MAX } else { BODY_MAX };
         let (request, body) =
@@ -315,7 +320,10 @@ fn warn_of_unknown_fields(reply: Reply, names: &[&str]) -> Reply {
 fn verb(head: &Parts) -> Option<Verb> {
     Some(match head.method.as_str() {
         "POST" | "PUT" => Verb::Write,
-        "GET" if query(head, "list").is_some_and(|it| matches!(&*it, "true" | "True" | "1")) => {
+        "GET"
+            if query(head, "list")
+                .is_some_and(|value| matches!(&*value, "true" | "True" | "1")) =>
+        {
             Verb::List
         }
         "GET" | "HEAD" => Verb::Read,
@@ -329,7 +337,7 @@ fn audit_target(location: Location<'_>, matched: Option<&MatchedRoute<'_>>) -> A
     let key = if location.engine == Engine::Pki {
         Name::new(location.mount).ok().as_ref().map(ca_key_name)
     } else {
-        matched.and_then(|it| KeyName::new(it.key_name()?).ok())
+        matched.and_then(|matched| KeyName::new(matched.key_name()?).ok())
     };
     AuditTarget {
         namespace: location.namespace,

@@ -31,8 +31,8 @@ struct ServerStatus {
 pub(crate) fn status(call: &Call<'_>) -> HandlerResult {
     let dispatcher = call.gateway.dispatcher();
     let leader = dispatcher.health().leader;
-    let leader_address =
-        leader.and_then(|it| vault_address(&dispatcher.api_address(it)?, call.options.port_offset));
+    let leader_address = leader
+        .and_then(|node| vault_address(&dispatcher.api_address(node)?, call.options.port_offset));
     let status = ServerStatus {
         cluster_id: Some(KeyId(dispatcher.lineage().0).to_uuid()),
         is_ready: dispatcher.is_ready(),
@@ -95,7 +95,7 @@ fn health_status(initialized: bool, sealed: bool, head: &Parts) -> Result<Status
         (true, false) => ("activecode", StatusCode::OK),
     };
     let Some(chosen) = query(head, parameter) else { return Ok(default) };
-    let status = chosen.parse::<StatusCode>().ok().filter(|it| !it.is_informational());
+    let status = chosen.parse::<StatusCode>().ok().filter(|status| !status.is_informational());
     status.ok_or_else(|| {
         VaultError::rejected(format!("`{parameter}` must be an HTTP status from 200 on"))
     })

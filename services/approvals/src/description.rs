@@ -51,15 +51,18 @@ pub(crate) fn describe(
             RequestDescription { details: joined, ..RequestDescription::default() }
         }
         Some(OriginalRequest { method, path, body, .. }) => {
-            let text = Some(body.trim_start_matches('\u{feff}').trim()).filter(|it| !it.is_empty());
+            let text =
+                Some(body.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty());
             let mut body = text
                 .map(serde_json::from_str::<Value>)
                 .transpose()
                 .map_err(|_| Error::Invalid("the body must be JSON".into()))?;
             let remove = |pointer: &&str| {
-                let field =
-                    body.as_mut().and_then(|it| it.pointer_mut(pointer)).filter(|it| !it.is_null());
-                field.map(|it| *it = "(secret)".into()).is_some()
+                let field = body
+                    .as_mut()
+                    .and_then(|body| body.pointer_mut(pointer))
+                    .filter(|field| !field.is_null());
+                field.map(|field| *field = "(secret)".into()).is_some()
             };
             let secret_fields =
                 SECRET_FIELDS.into_iter().filter(remove).map(str::to_owned).collect();

@@ -95,9 +95,13 @@ impl ApprovalService {
             let requester = authz.caller().principal.clone();
             // Ids begin with the inverted time, so that lists start with the newest request.
             id.0[..6].copy_from_slice(&(!created_at.0).to_be_bytes()[2..]);
-            let needed = quorums.iter().map(|it| it.approvals).max().unwrap_or_default();
+            let needed = quorums.iter().map(|quorum| quorum.approvals).max().unwrap_or_default();
             let expires_at = created_at.plus(
-                quorums.iter().map(|it| it.expires_after).min().unwrap_or(Quorum::EXPIRY_DEFAULT),
+                quorums
+                    .iter()
+                    .map(|quorum| quorum.expires_after)
+                    .min()
+                    .unwrap_or(Quorum::EXPIRY_DEFAULT),
             );
             let shown = format!(
                 "{id}\n{}\n{requester}\n{}\n{description}",
@@ -132,8 +136,8 @@ impl ApprovalService {
         page: &Page,
     ) -> Result<ReadResponse<(Vec<ApprovalDetails>, Option<String>)>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let after = page.after.as_deref().map(|it| {
-                ApprovalId::parse(it).ok_or_else(|| {
+            let after = page.after.as_deref().map(|token| {
+                ApprovalId::parse(token).ok_or_else(|| {
                     Error::invalid_field("page_token", "`page_token` must come from this list")
                 })
             });
@@ -145,7 +149,7 @@ impl ApprovalService {
                 }
                 listed.extend(
                     details(authz, approval)?
-                        .filter(|it| state.is_none_or(|state| state == it.state)),
+                        .filter(|details| state.is_none_or(|state| state == details.state)),
                 );
             }
             Ok((listed, None))
@@ -278,10 +282,10 @@ fn details(
     let votes: Vec<_> = tally
         .votes
         .into_iter()
-        .map(|(it, is_counted)| VoteDetails {
-            principal: it.principal.to_string(),
-            at: it.at,
-            comment: it.comment,
+        .map(|(vote, is_counted)| VoteDetails {
+            principal: vote.principal.to_string(),
+            at: vote.at,
+            comment: vote.comment,
             is_counted: is_counted || !is_open,
         })
         .collect();
@@ -314,10 +318,10 @@ fn details(
         votes,
         created_at: request.created_at,
         expires_at: request.expires_at,
-        closed: approval.closed.as_ref().map(|it| VoteDetails {
-            principal: it.by.to_string(),
-            at: it.at,
-            comment: it.comment.clone(),
+        closed: approval.closed.as_ref().map(|closed| VoteDetails {
+            principal: closed.by.to_string(),
+            at: closed.at,
+            comment: closed.comment.clone(),
             is_counted: true,
         }),
         is_target_changed,

@@ -34,7 +34,7 @@ pub(super) async fn public_key(call: &mut Call<'_>) -> HandlerResult {
     let target = call.target(&call.input::<KeyInput>()?.key_id).await?;
     let problem = target
         .require(
-            |it| it.algorithm.has_public_key(),
+            |key| key.algorithm.has_public_key(),
             Code::UnsupportedOperation,
             "The key is symmetric.",
         )
@@ -92,7 +92,7 @@ pub(super) async fn decapsulate(call: &mut Call<'_>) -> HandlerResult {
     let result = call
         .dispatch_unless(check_kind(&target), &request)
         .await
-        .map_err(|it| it.for_fields(&["ciphertext"], Code::InvalidCiphertext))?;
+        .map_err(|error| error.for_fields(&["ciphertext"], Code::InvalidCiphertext))?;
     Reply::with_secret(
         json!({"KeyId": call.key_arn(&target)?, "EncapsulationAlgorithm": "ML_KEM"}),
         "SharedSecret",

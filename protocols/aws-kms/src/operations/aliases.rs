@@ -71,11 +71,11 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
     };
     let (aliases, next) =
         call.dispatch(&ListAliases { key, has_key_names: true, page }).await?.value;
-    let render = |it: &values::Alias| {
+    let render = |alias: &values::Alias| {
         json!({
-            "AliasName": format!("alias/{}", it.name), "AliasArn": arn::resource_arn(&call.account, format_args!("alias/{}", it.name)),
-            "TargetKeyId": KeyId::parse(&it.key_id).map(KeyId::to_uuid),
-            "CreationDate": timestamp(it.created_at.0), "LastUpdatedDate": timestamp(it.updated_at.0),
+            "AliasName": format!("alias/{}", alias.name), "AliasArn": arn::resource_arn(&call.account, format_args!("alias/{}", alias.name)),
+            "TargetKeyId": KeyId::parse(&alias.key_id).map(KeyId::to_uuid),
+            "CreationDate": timestamp(alias.created_at.0), "LastUpdatedDate": timestamp(alias.updated_at.0),
         })
     };
     Ok(call.page("Aliases", aliases.iter().map(render).collect::<Vec<_>>(), next))
@@ -84,15 +84,15 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 fn parse_name(text: &str, code: Code) -> Result<&str, AwsError> {
     let message = "An alias must start with alias/ but not with alias/aws/, and have 1 to 250 more letters, digits, /, _ and -.";
     text.strip_prefix("alias/")
-        .filter(|it| Alias::is_valid_name(it))
+        .filter(|name| Alias::is_valid_name(name))
         .ok_or_else(|| code.invalid(message))
 }
 
 /// Returns `result`, with a clearer error if `alias` is a key's own name and so cannot be changed.
 async fn finish(call: &Call<'_>, alias: &str, result: Result<(), AwsError>) -> HandlerResult {
-    if result.as_ref().is_err_and(|it| matches!(it.service(), Some(Error::NotFound(_)))) {
+    if result.as_ref().is_err_and(|error| matches!(error.service(), Some(Error::NotFound(_)))) {
         let key = call.gateway.dispatcher().find_aliased_key(&call.request, alias).await?;
-        if key.is_some_and(|it| it.name == alias && it.state.destroyed_at().is_none()) {
+        if key.is_some_and(|key| key.name == alias && key.state.destroyed_at().is_none()) {
             return Err(Code::InvalidState
                 .with("This alias is its key's name in Strongroom, and cannot be changed."));
         }

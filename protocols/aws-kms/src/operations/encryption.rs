@@ -102,7 +102,7 @@ pub(super) async fn reencrypt(call: &mut Call<'_>) -> HandlerResult {
         parse_options(input.encryption_algorithm, input.encryption_context)?;
     let Source { target, item, algorithm, problem } = parse_source(call).await?;
     let to = call.target(&input.key_id).await?;
-    let from_version = Header::parse(&item.ciphertext).map(|it| Version(it.version));
+    let from_version = Header::parse(&item.ciphertext).map(|header| Version(header.version));
     // Name no key in a denial, because either key could be its cause.
     call.resource = None;
     let item = ReencryptItem {
@@ -122,18 +122,18 @@ pub(super) async fn reencrypt(call: &mut Call<'_>) -> HandlerResult {
     Ok(json!({
         "CiphertextBlob": blob(&result.bytes), "SourceKeyId": call.key_arn(&target)?, "KeyId": call.key_arn(&to)?,
         "SourceEncryptionAlgorithm": algorithm, "DestinationEncryptionAlgorithm": to_algorithm,
-        "SourceKeyMaterialId": from_version.ok().and_then(|it| material_id(call, &target, it)),
+        "SourceKeyMaterialId": from_version.ok().and_then(|version| material_id(call, &target, version)),
         "DestinationKeyMaterialId": material_id(call, &to, result.version),
     }).into())
 }
 
 pub(super) fn material_id(call: &Call<'_>, target: &Target, version: Version) -> Option<String> {
-    target.key.as_ref().filter(|it| is_symmetric(it)).map(|it| call.material_id(it.id, version))
+    target.key.as_ref().filter(|key| is_symmetric(key)).map(|key| call.material_id(key.id, version))
 }
 
 pub(super) fn check_algorithm(target: &Target, scheme: Option<Scheme>) -> Option<AwsError> {
     target.require(
-        |it| is_symmetric(it) == scheme.is_none(),
+        |key| is_symmetric(key) == scheme.is_none(),
         Code::InvalidKeyUsage,
         "The key's KeyUsage or KeySpec does not allow this operation or algorithm.",
     )
@@ -160,10 +160,12 @@ async fn parse_source(call: &mut Call<'_>) -> Result<Source, AwsError> {
     let (algorithm, scheme, aad) =
         parse_options(input.encryption_algorithm, input.encryption_context)?;
     let ignores_ciphertext = call.request.dry_run
-        && input.dry_run_modifiers.iter().flatten().any(|it| it == "IGNORE_CIPHERTEXT");
-    let ciphertext = input.ciphertext_blob.map(|it| it.0).filter(|_| !ignores_ciphertext);
-    let header =
-        ciphertext.as_deref().and_then(|it| Header::parse(it).ok()).filter(|_| scheme.is_none());
+        && input.dry_run_modifiers.iter().flatten().any(|modifier| modifier == "IGNORE_CIPHERTEXT");
+    let ciphertext = input.ciphertext_blob.map(|blob| blob.0).filter(|_| !ignores_ciphertext);
+    let header = ciphertext
+        .as_deref()
+        .and_then(|bytes| Header::parse(bytes).ok())
+        .filter(|_| scheme.is_none());
     match &ciphertext {
         Some(bytes) => check_length("CiphertextBlob", bytes.len(), 1..=6_144)?,
         None if ignores_ciphertext => {}
@@ -174,7 +176,7 @@ async fn parse_source(call: &mut Call<'_>) -> Result<Source, AwsError> {
         Some(header) => dispatcher.find_key_by_id(&call.request, KeyId(header.key)).await?,
         None => None,
     };
-    let maker_id = maker.as_ref().map(|it| it.id);
+    let maker_id = maker.as_ref().map(|key| key.id);
     let target = match &input.key_id {
         Some(key_id) => call.target(key_id).await?,
         None if scheme.is_some() || ignores_ciphertext => return Err(missing("KeyId")),

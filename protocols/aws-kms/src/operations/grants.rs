@@ -83,7 +83,8 @@ struct EndInput {
 
 pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
     let input: CreateInput = call.input_with_options()?;
-    let source_arn = input.constraints.as_ref().and_then(|it| it.source_arn.as_ref());
+    let source_arn =
+        input.constraints.as_ref().and_then(|constraints| constraints.source_arn.as_ref());
     if source_arn
         .or(input.grantee_service_principal.as_ref())
         .or(input.retiring_service_principal.as_ref())
@@ -95,8 +96,8 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
     if input
         .name
         .iter()
-        .flat_map(|it| it.bytes())
-        .any(|it| !it.is_ascii_alphanumeric() && !b":/_-".contains(&it))
+        .flat_map(|name| name.bytes())
+        .any(|byte| !byte.is_ascii_alphanumeric() && !b":/_-".contains(&byte))
     {
         return Err(violation(
             "Name",
@@ -108,15 +109,15 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
             call,
             &input.grantee_principal.ok_or_else(|| missing("GranteePrincipal"))?,
         )?,
-        retiring: input.retiring_principal.map(|it| principal(call, &it)).transpose()?,
+        retiring: input.retiring_principal.map(|arn| principal(call, &arn)).transpose()?,
         operations: input
             .operations
             .iter()
-            .map(|it| one_of("Operations", it, &OPERATIONS))
+            .map(|name| one_of("Operations", name, &OPERATIONS))
             .collect::<Result<_, _>>()?,
-        constraints: input.constraints.map(|it| GrantConstraints {
-            aad_pairs_equal: it.encryption_context_equals,
-            aad_pairs_include: it.encryption_context_subset,
+        constraints: input.constraints.map(|constraints| GrantConstraints {
+            aad_pairs_equal: constraints.encryption_context_equals,
+            aad_pairs_include: constraints.encryption_context_subset,
             ..GrantConstraints::default()
         }),
         name: input.name,
@@ -125,12 +126,13 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
     let target = call.current_target(&input.key_id).await?;
     let created = call
         .dispatch_unless(
-            target.require_state(|it| it == State::Enabled),
+            target.require_state(|state| state == State::Enabled),
             &CreateGrant { name: target.name, new: new.into() },
         )
         .await;
-    let Grant { id, key_id, .. } =
-        created.map_err(|it| it.for_fields(&["grantee", "retiring"], Code::InvalidArn))?.value;
+    let Grant { id, key_id, .. } = created
+        .map_err(|error| error.for_fields(&["grantee", "retiring"], Code::InvalidArn))?
+        .value;
     // A grant is in force when it is acknowledged, so its token only has to name it.
     Ok(json!({"GrantToken": format!("{key_id}{id}"), "GrantId": id}).into())
 }
@@ -143,15 +145,19 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
         page.size = model_types::limits::KEY_GRANTS_MAX;
     }
     let filter = GrantFilter {
-        grantee: input.grantee_principal.map(|it| principal(call, &it)).transpose()?,
+        grantee: input.grantee_principal.map(|arn| principal(call, &arn)).transpose()?,
         retiring: None,
     };
     let name = call.target(&input.key_id).await?.name;
     let (mut grants, next) = call.dispatch(&ListGrants { name, filter, page }).await?.value;
-    grants.retain(|it| {
-        id.is_none_or(|id| it.id == id.to_string()) && input.grantee_service_principal.is_none()
+    grants.retain(|grant| {
+        id.is_none_or(|id| grant.id == id.to_string()) && input.grantee_service_principal.is_none()
     });
-    Ok(call.page("Grants", grants.into_iter().map(|it| render(call, it)).collect::<Value>(), next))
+    Ok(call.page(
+        "Grants",
+        grants.into_iter().map(|grant| render(call, grant)).collect::<Value>(),
+        next,
+    ))
 }
 
 pub(super) async fn list_retirable(call: &Call<'_>) -> HandlerResult {
@@ -163,7 +169,11 @@ pub(super) async fn list_retirable(call: &Call<'_>) -> HandlerResult {
     let retiring = input.retiring_principal.ok_or_else(|| missing("RetiringPrincipal"))?;
     let filter = GrantFilter { grantee: None, retiring: Some(principal(call, &retiring)?) };
     let (grants, next) = call.dispatch(&FindGrants { filter, page }).await?.value;
-    Ok(call.page("Grants", grants.into_iter().map(|it| render(call, it)).collect::<Value>(), next))
+    Ok(call.page(
+        "Grants",
+        grants.into_iter().map(|grant| render(call, grant)).collect::<Value>(),
+        next,
+    ))
 }
 
 pub(super) async fn retire(call: &mut Call<'_>) -> HandlerResult {
@@ -205,16 +215,19 @@ fn principal(call: &Call<'_>, text: &str) -> Result<String, AwsError> {
     let invalid = || {
         Code::InvalidArn.invalid("A principal must be the `arn` of an access key of this account.")
     };
-    arn::parse_principal(&call.account, text).map(|it| it.to_string()).ok_or_else(invalid)
+    arn::parse_principal(&call.account, text)
+        .map(|principal| principal.to_string())
+        .ok_or_else(invalid)
 }
 
 fn render(call: &Call<'_>, grant: Grant) -> Value {
-    let arn = |text: &str| Principal::parse(text).map(|it| it.arn(call.account.id));
-    let operations =
-        OPERATIONS.iter().filter(|(_, it)| grant.operations.iter().any(|own| own == it));
-    let constraints = grant.constraints.map(|it| json!({"EncryptionContextEquals": it.aad_pairs_equal, "EncryptionContextSubset": it.aad_pairs_include}));
+    let arn = |text: &str| Principal::parse(text).map(|principal| principal.arn(call.account.id));
+    let operations = OPERATIONS
+        .iter()
+        .filter(|(_, operation)| grant.operations.iter().any(|own| own == operation));
+    let constraints = grant.constraints.map(|constraints| json!({"EncryptionContextEquals": constraints.aad_pairs_equal, "EncryptionContextSubset": constraints.aad_pairs_include}));
     json!({
-        "KeyId": KeyId::parse(&grant.key_id).map(|it| arn::key_arn(&call.account, it)), "GrantId": grant.id, "Name": grant.name,
+        "KeyId": KeyId::parse(&grant.key_id).map(|id| arn::key_arn(&call.account, id)), "GrantId": grant.id, "Name": grant.name,
         "CreationDate": timestamp(grant.created_at.0), "IssuingAccount": arn::root_arn(&call.account),
         "GranteePrincipal": arn(&grant.grantee), "RetiringPrincipal": grant.retiring.as_deref().and_then(arn),
         "Operations": operations.map(|(name, _)| name).collect::<Vec<_>>(), "Constraints": constraints,

@@ -141,7 +141,7 @@ pub(super) async fn delete(call: &mut Call<'_>) -> HandlerResult {
             "Only the current key material can be deleted.",
         ))
         .or(target.require(
-            |it| !it.deletion_protection,
+            |key| !key.deletion_protection,
             Code::AccessDenied,
             "The key's deletion protection is on.",
         ));
@@ -155,7 +155,7 @@ pub(super) async fn delete(call: &mut Call<'_>) -> HandlerResult {
 
 fn check_origin(target: &Target) -> Option<AwsError> {
     target.require(
-        |it| it.traits.is_imported() && it.is_in_aws(),
+        |key| key.traits.is_imported() && key.is_in_aws(),
         Code::UnsupportedOperation,
         "The key's origin is not EXTERNAL.",
     )
@@ -163,11 +163,9 @@ fn check_origin(target: &Target) -> Option<AwsError> {
 
 impl ImportInput {
     fn expiry(&self) -> Result<Option<Time>, AwsError> {
-        if self
-            .import_type
-            .as_ref()
-            .is_some_and(|it| it != "EXISTING_KEY_MATERIAL" && it != "NEW_KEY_MATERIAL")
-        {
+        if self.import_type.as_ref().is_some_and(|import_type| {
+            import_type != "EXISTING_KEY_MATERIAL" && import_type != "NEW_KEY_MATERIAL"
+        }) {
             return Err(Code::Validation
                 .invalid("ImportType must be NEW_KEY_MATERIAL or EXISTING_KEY_MATERIAL."));
         }
@@ -178,10 +176,10 @@ impl ImportInput {
             &models,
         )?;
         let since_1970 =
-            self.valid_to.and_then(|it| std::time::Duration::try_from_secs_f64(it).ok());
+            self.valid_to.and_then(|seconds| std::time::Duration::try_from_secs_f64(seconds).ok());
         let at = since_1970
-            .and_then(|it| u64::try_from(it.as_millis()).ok())
-            .filter(|it| *it <= values::Time::MAX.0);
+            .and_then(|duration| u64::try_from(duration.as_millis()).ok())
+            .filter(|millis| *millis <= values::Time::MAX.0);
         if expires != self.valid_to.is_some() || expires != at.is_some() {
             return Err(Code::Validation.invalid("ValidTo must be a date if ExpirationModel is KEY_MATERIAL_EXPIRES, and absent otherwise."));
         }

@@ -149,8 +149,8 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
             .value;
         for key in keys
             .iter()
-            .map(|it| &it.key)
-            .filter(|it| it.is_in_aws() && it.state.destroyed_at().is_none())
+            .map(|listed| &listed.key)
+            .filter(|key| key.is_in_aws() && key.state.destroyed_at().is_none())
         {
             items.push(
                 json!({"KeyId": key.id.to_uuid(), "KeyArn": arn::key_arn(&call.account, key.id)}),
@@ -168,8 +168,8 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 pub(super) async fn update_description(call: &mut Call<'_>) -> HandlerResult {
     let input: DescriptionInput = call.input()?;
     let target = call.current_target(&input.key_id).await?;
-    let problem =
-        target.require_state(|it| !matches!(it, State::DestructionScheduled | State::Destroyed));
+    let problem = target
+        .require_state(|state| !matches!(state, State::DestructionScheduled | State::Destroyed));
     let patch = KeyPatch { description: Some(input.description), ..KeyPatch::default() };
     call.dispatch_unless(problem, &update(target.name, patch)).await.map(|_| Reply::Empty)
 }
@@ -193,7 +193,7 @@ pub(super) async fn schedule_deletion(call: &mut Call<'_>) -> HandlerResult {
     let days = number("PendingWindowInDays", input.pending_window_in_days.unwrap_or(30), 7..=30)?;
     let target = call.current_target(&input.key_id).await?;
     let problem = target.require(
-        |it| !it.deletion_protection,
+        |key| !key.deletion_protection,
         Code::AccessDenied,
         "The key's deletion protection is on.",
     );
@@ -203,7 +203,7 @@ pub(super) async fn schedule_deletion(call: &mut Call<'_>) -> HandlerResult {
         force: false,
     };
     let key = call.dispatch_unless(problem, &request).await?.value.key;
-    let date = key.state.destroy_at().map(|it| timestamp(it.0));
+    let date = key.state.destroy_at().map(|time| timestamp(time.0));
     Ok(json!({"KeyId": call.key_arn(&target)?, "KeyState": "PendingDeletion", "DeletionDate": date, "PendingWindowInDays": days}).into())
 }
 
@@ -216,7 +216,7 @@ pub(super) async fn cancel_deletion(call: &mut Call<'_>) -> HandlerResult {
 pub(super) async fn last_usage(call: &mut Call<'_>) -> HandlerResult {
     let KeyDetails { key, usage, .. } = show(call).await?;
     let created = timestamp(key.created_at.0);
-    let last = usage.last.map(|it| timestamp(it.0));
+    let last = usage.last.map(|time| timestamp(time.0));
     Ok(json!({"KeyId": key.id.to_uuid(), "KeyLastUsage": {"Timestamp": last}, "TrackingStartDate": created, "KeyCreationDate": created}).into())
 }
 
@@ -248,7 +248,8 @@ fn metadata(call: &Call<'_>, details: &KeyDetails) -> Reply {
     };
     let has_material = !key.lifecycle.awaits_import;
     // A version that waits for its first import has never changed its state.
-    let had_material = has_material || transitions.iter().any(|it| it.version == Some(key.primary));
+    let had_material = has_material
+        || transitions.iter().any(|transition| transition.version == Some(key.primary));
     let model = if material_expires_at.is_some() {
         "KEY_MATERIAL_EXPIRES"
     } else {
@@ -258,8 +259,8 @@ fn metadata(call: &Call<'_>, details: &KeyDetails) -> Reply {
         "AWSAccountId": call.account.id.to_string(), "KeyId": key.id.to_uuid(), "Arn": arn::key_arn(&call.account, key.id),
         "CreationDate": timestamp(key.created_at.0), "Description": key.description, "Enabled": state == "Enabled",
         "KeyState": state, "Origin": origin_name(key), "KeyManager": "CUSTOMER", "MultiRegion": false,
-        "DeletionDate": key.state.destroy_at().map(|it| timestamp(it.0)),
-        "ValidTo": material_expires_at.map(|it| timestamp(it.0)),
+        "DeletionDate": key.state.destroy_at().map(|time| timestamp(time.0)),
+        "ValidTo": material_expires_at.map(|time| timestamp(time.0)),
         "ExpirationModel": (has_material && key.traits.is_imported()).then_some(model),
         "CurrentKeyMaterialId": (had_material && specs::is_symmetric(key)).then(|| call.material_id(key.id, key.primary)),
     });

@@ -28,7 +28,7 @@ struct PutInput {
 
 pub(super) async fn get(call: &mut Call<'_>) -> HandlerResult {
     let target = find(call).await?;
-    let problem = target.require_state(|it| it != State::Destroyed);
+    let problem = target.require_state(|state| state != State::Destroyed);
     let document =
         call.dispatch_unless(problem, &ShowPolicyDocument { name: target.name }).await?.value;
     Ok(json!({"Policy": document.unwrap_or_else(|| policy::default_document(&call.account)), "PolicyName": NAME}).into())
@@ -37,9 +37,9 @@ pub(super) async fn get(call: &mut Call<'_>) -> HandlerResult {
 pub(super) async fn put(call: &mut Call<'_>) -> HandlerResult {
     let input = call.input::<PutInput>()?;
     let target = find(call).await?;
-    let kind = target
-        .key
-        .map_or((Algorithm::Aes256Gcm, Purpose::EncryptDecrypt), |it| (it.algorithm, it.purpose));
+    let kind = target.key.map_or((Algorithm::Aes256Gcm, Purpose::EncryptDecrypt), |key| {
+        (key.algorithm, key.purpose)
+    });
     let allows_lockout = input.bypass_policy_lockout_safety_check;
     let (policy, problem) = match policy::translate(call, input.policy, kind, allows_lockout) {
         Ok(policy) => (policy, None),
@@ -62,7 +62,7 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 
 async fn find(call: &mut Call<'_>) -> Result<Target, AwsError> {
     let input: GetInput = call.input()?;
-    if input.policy_name.is_some_and(|it| it != NAME) {
+    if input.policy_name.is_some_and(|name| name != NAME) {
         return Err(Code::NotFound.invalid("No such policy exists: the only name is default."));
     }
     call.current_target(&input.key_id).await

@@ -66,11 +66,11 @@ pub(super) async fn status(call: &mut Call<'_>) -> HandlerResult {
     let rotation = key.rotation.filter(|_| key.state.destroy_at().is_none());
     // The native API allows periods that AWS's clients would reject.
     let days = rotation
-        .and_then(|it| u16::try_from(it.period.0 / DAY.0).ok())
-        .filter(|it| PERIOD_DAYS.contains(it));
+        .and_then(|rotation| u16::try_from(rotation.period.0 / DAY.0).ok())
+        .filter(|days| PERIOD_DAYS.contains(days));
     Ok(json!({
         "KeyId": arn::key_arn(&call.account, key.id), "KeyRotationEnabled": rotation.is_some(),
-        "RotationPeriodInDays": days, "NextRotationDate": rotation.map(|it| timestamp(it.next_at.0)),
+        "RotationPeriodInDays": days, "NextRotationDate": rotation.map(|rotation| timestamp(rotation.next_at.0)),
     }).into())
 }
 
@@ -91,18 +91,19 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
         .dispatch_unless(problem, &ListVersions { name: target.name.clone(), page })
         .await?
         .value;
-    let items = target.key.iter().flat_map(|key| versions.iter().map(|it| render(call, key, it)));
+    let items =
+        target.key.iter().flat_map(|key| versions.iter().map(|version| render(call, key, version)));
     Ok(call.page("Rotations", items.collect::<Value>(), next))
 }
 
 async fn rotating_key(call: &mut Call<'_>) -> Result<(Target, Option<AwsError>), AwsError> {
     let target = call.current_target(&call.input::<KeyInput>()?.key_id).await?;
     let problem = target.require(
-        |it| specs::is_symmetric(it) && !it.needs_imports(),
+        |key| specs::is_symmetric(key) && !key.needs_imports(),
         Code::UnsupportedOperation,
         NOT_ROTATED,
     );
-    let problem = problem.or(target.require_state(|it| it == State::Enabled));
+    let problem = problem.or(target.require_state(|state| state == State::Enabled));
     Ok((target, problem))
 }
 

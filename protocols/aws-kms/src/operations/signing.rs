@@ -120,7 +120,7 @@ impl SignInput {
         };
         let target = call.target(&self.key_id).await?;
         let problem = target.require(
-            |it| it.is_in_aws() && signs_with(it.algorithm, scheme),
+            |key| key.is_in_aws() && signs_with(key.algorithm, scheme),
             Code::InvalidKeyUsage,
             WRONG_ALGORITHM,
         );
@@ -133,8 +133,11 @@ impl MacInput {
         check_length("Message", self.message.0.len(), 1..=4_096)?;
         let algorithm = one_of("MacAlgorithm", &self.mac_algorithm, &MACS)?;
         let target = call.target(&self.key_id).await?;
-        let problem =
-            target.require(|it| it.algorithm == algorithm, Code::InvalidKeyUsage, WRONG_ALGORITHM);
+        let problem = target.require(
+            |key| key.algorithm == algorithm,
+            Code::InvalidKeyUsage,
+            WRONG_ALGORITHM,
+        );
         Ok((target, problem))
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn properties_of(KeyObject { key, stored, .. }: &KeyObject) -> KmipPr
 
 /// The format in which Get returns a key by default.
 pub(crate) fn key_format_of(KeyObject { key, stored, .. }: &KeyObject) -> u32 {
-    key_block::formats(key.algorithm, key.purpose, stored.kmip.map(|it| it.description))[0]
+    key_block::formats(key.algorithm, key.purpose, stored.kmip.map(|kmip| kmip.description))[0]
 }
 
 /// All attributes of a key in every version, except for its Digest.
@@ -82,8 +82,9 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
     let KmipDescription { object_type, subtype, algorithm, bits, .. } = description;
     let compromise = key.lifecycle.phase.compromise();
     let is_generated = !key.traits.is_imported();
-    let has_stored =
-        |tag: Tag| object.stored.attributes.iter().any(|it| Some(&it.name[..]) == name_of(tag));
+    let has_stored = |tag: Tag| {
+        object.stored.attributes.iter().any(|attribute| Some(&attribute.name[..]) == name_of(tag))
+    };
     let dates = [
         (
             tag::ORIGINAL_CREATION_DATE,
@@ -95,10 +96,10 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
         (tag::DEACTIVATION_DATE, *deactivation),
         (tag::PROCESS_START_DATE, restrictions.process_from),
         (tag::PROTECT_STOP_DATE, restrictions.protect_until),
-        (tag::COMPROMISE_DATE, compromise.map(|it| it.at)),
+        (tag::COMPROMISE_DATE, compromise.map(|compromise| compromise.at)),
         (
             tag::COMPROMISE_OCCURRENCE_DATE,
-            compromise.map(|it| it.occurred_at.unwrap_or(key.created_at)),
+            compromise.map(|compromise| compromise.occurred_at.unwrap_or(key.created_at)),
         ),
         (
             tag::DESTROY_DATE,
@@ -120,8 +121,8 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
         tag::NEVER_EXTRACTABLE
             .boolean(restrictions.is_unextractable && key.traits.export == Export::None),
     ];
-    items.extend(algorithm.map(|it| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(it)));
-    items.extend(bits.map(|it| tag::CRYPTOGRAPHIC_LENGTH.integer(it)));
+    items.extend(algorithm.map(|number| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(number)));
+    items.extend(bits.map(|bits| tag::CRYPTOGRAPHIC_LENGTH.integer(bits)));
     if !matches!(object_type, object_type::CERTIFICATE | object_type::OPAQUE_OBJECT) {
         items.push(tag::KEY_FORMAT_TYPE.enumeration(key_format_of(object)));
     }
@@ -132,7 +133,7 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
     items.extend(
         subtype
             .filter(|_| object_type == object_type::CERTIFICATE)
-            .map(|it| tag::CERTIFICATE_TYPE.enumeration(it)),
+            .map(|number| tag::CERTIFICATE_TYPE.enumeration(number)),
     );
     items.extend(dates.into_iter().filter_map(|(tag, time)| Some(tag.with(date_time(time?)))));
     items.extend(usage_limits(object));

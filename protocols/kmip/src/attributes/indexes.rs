@@ -12,7 +12,7 @@ pub(crate) fn indexes_of(stored: &[Attribute], name: &str, count: usize) -> Vec<
     let parse =
         |list: &str| list.split(',').map(|index| index.parse().ok()).collect::<Option<Vec<_>>>();
     // The list is outdated if the values were replaced through another API.
-    let listed = stored.iter().find_map(|it| list_for(it, name)).and_then(parse);
+    let listed = stored.iter().find_map(|attribute| list_for(attribute, name)).and_then(parse);
     listed
         .filter(|list| list.len() == count && list.is_sorted_by(|a, b| a < b))
         .unwrap_or_else(|| (0..count).collect())
@@ -20,7 +20,7 @@ pub(crate) fn indexes_of(stored: &[Attribute], name: &str, count: usize) -> Vec<
 
 /// Stores the indexes of the values of the attribute `name`, unless they equal their positions.
 pub(crate) fn set_indexes(stored: &mut Vec<Attribute>, name: &str, indexes: &[usize]) {
-    stored.retain(|it| list_for(it, name).is_none());
+    stored.retain(|attribute| list_for(attribute, name).is_none());
     if !indexes.iter().copied().eq(0..indexes.len()) {
         let list: Vec<_> = indexes.iter().map(usize::to_string).collect();
         stored.push(Attribute::text(NAME, format!("{} {name}", list.join(","))));

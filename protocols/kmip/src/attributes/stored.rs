@@ -18,7 +18,7 @@ pub(crate) fn to_stored(Attribute { name, item }: &Attribute) -> Result<model::A
         (tag::NAME, _) => {
             let text: &str = item.required(tag::NAME_VALUE)?;
             let is_text =
-                item.optional(tag::NAME_TYPE)?.is_none_or(|it: u32| it == name_type::TEXT);
+                item.optional(tag::NAME_TYPE)?.is_none_or(|kind: u32| kind == name_type::TEXT);
             if is_text { AttributeValue::Text(text.into()) } else { binary(item) }
         }
         (tag::LINK, _) => {

@@ -43,8 +43,8 @@ pub(super) async fn create_key_pair(session: &mut Session<'_>, payload: &Item) -
     let public = public.with(payload, PUBLIC)?;
     let curve = private.curve.or(public.curve);
     let number = private.description.algorithm.or(public.description.algorithm);
-    let algorithm = number.and_then(|it| {
-        algorithms::asymmetric(it, private.description.bits.or(public.description.bits), curve)
+    let algorithm = number.and_then(|number| {
+        algorithms::asymmetric(number, private.description.bits.or(public.description.bits), curve)
     });
     let algorithm = algorithm.ok_or_else(|| {
         Reason::InvalidField.because("a key pair must be RSA with 2048, 3072 or 4096 bits, EC on P-256, P-384, P-521 or secp256k1, or Ed25519")
@@ -87,14 +87,14 @@ fn replacement(
         return Err(Reason::IllegalOperation.because(message));
     }
     let offset = payload.optional::<Duration>(tag::OFFSET)?;
-    Ok(Template::replacing(old, offset.map(|it| now.plus(Span(it.as_secs() * 1000))), now))
+    Ok(Template::replacing(old, offset.map(|offset| now.plus(Span(offset.as_secs() * 1000))), now))
 }
 
 /// The algorithm of the symmetric key that `template` describes, and its length in bytes.
 pub(super) fn symmetric_key(template: &mut Template) -> Result<(Algorithm, usize), Failure> {
     let description = &mut template.description;
     let algorithm =
-        description.algorithm.and_then(|it| algorithms::symmetric(it, description.bits));
+        description.algorithm.and_then(|number| algorithms::symmetric(number, description.bits));
     let invalid = || {
         Reason::InvalidField.because("a symmetric key must be AES with 128, 192 or 256 bits, or HMAC with SHA-2 and 128 to 8192 bits")
     };

@@ -58,7 +58,7 @@ fn secret_length(Template { description, .. }: &mut Template) -> Result<usize, F
     let bytes = bits
         .filter(|bits| bits.is_multiple_of(8))
         .map(|bits| bits / 8)
-        .filter(|it| (1..=OPAQUE_MAX).contains(it));
+        .filter(|length| (1..=OPAQUE_MAX).contains(length));
     bytes.ok_or_else(|| {
         Reason::InvalidField.because(format!(
             "the Cryptographic Length must be a multiple of 8, up to {}",

@@ -20,7 +20,7 @@ pub(super) async fn discover_versions(_: &mut Session<'_>, payload: &Item) -> Re
         payload.all(tag::PROTOCOL_VERSION).map(Version::parse).collect::<Result<Vec<_>, _>>()?;
     Ok(SUPPORTED
         .into_iter()
-        .filter(|it| offered.is_empty() || offered.contains(it))
+        .filter(|version| offered.is_empty() || offered.contains(version))
         .map(Version::to_item)
         .collect())
 }
@@ -33,10 +33,13 @@ pub(super) async fn query(session: &mut Session<'_>, payload: &Item) -> Response
     let version = session.version;
     let mut fields = Vec::new();
     if functions.contains(&query::OPERATIONS) {
-        fields.extend(Operation::all_in(version).map(|it| tag::OPERATION.enumeration(it.number)));
+        fields.extend(
+            Operation::all_in(version)
+                .map(|operation| tag::OPERATION.enumeration(operation.number)),
+        );
     }
     if functions.contains(&query::OBJECTS) {
-        fields.extend(key_block::object_types().map(|it| tag::OBJECT_TYPE.enumeration(it)));
+        fields.extend(key_block::object_types().map(|number| tag::OBJECT_TYPE.enumeration(number)));
     }
     if functions.contains(&query::SERVER_INFORMATION) {
         let details = [tag::SERVER_VERSION.text(RELEASE), tag::PRODUCT_NAME.text(PRODUCT)];
@@ -55,7 +58,7 @@ pub(super) async fn query(session: &mut Session<'_>, payload: &Item) -> Response
         let batches = batches.into_iter().filter(|_| version >= V1_4);
         fields.push(
             tag::CAPABILITY_INFORMATION
-                .structure(absent.map(|it| it.boolean(false)).into_iter().chain(batches)),
+                .structure(absent.map(|tag| tag.boolean(false)).into_iter().chain(batches)),
         );
     }
     Ok(fields)

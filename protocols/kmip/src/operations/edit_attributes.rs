@@ -71,7 +71,7 @@ pub(super) async fn delete_attribute(session: &mut Session<'_>, payload: &Item) 
 
 /// Parses the attribute inside a New Attribute or Current Attribute of KMIP 2.
 fn wrapped(payload: &Item, tag: Tag) -> Result<Option<Attribute>, Failure> {
-    payload.first(tag).and_then(|it| it.children().first()).map(encoding::parse).transpose()
+    payload.first(tag).and_then(|item| item.children().first()).map(encoding::parse).transpose()
 }
 
 async fn apply(session: &mut Session<'_>, payload: &Item, edit: AttributeEdit) -> Response {
@@ -107,7 +107,7 @@ impl AttributeEdit {
         }
         let access = attributes::access(&self.name)?;
         let mut values = attributes_of(object);
-        values.retain(|it| it.name == self.name);
+        values.retain(|attribute| attribute.name == self.name);
         let mut update = AttributeUpdate {
             attributes: object.stored.attributes.clone(),
             ..AttributeUpdate::default()
@@ -122,7 +122,7 @@ impl AttributeEdit {
                     Some(new) => set_enforced(&new.item, &mut restrictions, &mut update.life)?,
                     None => set_date(affected.item.tag, None, &mut restrictions, &mut update.life)?,
                 }
-                update.restrictions = Some(restrictions).filter(|it| *it != before);
+                update.restrictions = Some(restrictions).filter(|after| *after != before);
                 (affected, 0)
             }
             Access::Single | Access::Multiple => {
@@ -155,7 +155,7 @@ impl AttributeEdit {
     ) -> Result<usize, Failure> {
         let position = |wanted: &Attribute| {
             let wanted = to_stored(wanted);
-            values.iter().position(|it| to_stored(it) == wanted)
+            values.iter().position(|value| to_stored(value) == wanted)
         };
         let index = match &self.old {
             // Adding a value again changes nothing, so that a client can repeat the operation.
@@ -172,7 +172,7 @@ impl AttributeEdit {
             }
             OldValue::Only(false) => Some(0),
             OldValue::Only(true) | OldValue::All => Some(0).filter(|_| !values.is_empty()),
-            OldValue::At(index) => indexes.iter().position(|it| it == index),
+            OldValue::At(index) => indexes.iter().position(|candidate| candidate == index),
             OldValue::Equal(current) => position(current),
         };
         index.ok_or_else(not_found)
@@ -190,12 +190,13 @@ impl AttributeEdit {
         };
         // Some values are computed instead of stored, and so cannot be edited: the name of a key
         // that was not created through KMIP, and the Original Creation Date of a generated key.
-        let at =
-            stored.iter().position(|it| attributes::stored::from_stored(it).as_ref() == Some(old));
+        let at = stored
+            .iter()
+            .position(|attribute| attributes::stored::from_stored(attribute).as_ref() == Some(old));
         let at = at.ok_or_else(|| read_only(&self.name))?;
         stored.splice(at..=at, new);
         if matches!(self.old, OldValue::All) {
-            stored.retain(|it| it.name != self.name);
+            stored.retain(|attribute| attribute.name != self.name);
         }
         Ok(())
     }

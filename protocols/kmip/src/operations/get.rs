@@ -74,7 +74,7 @@ async fn get_secret(
         Some(specification) => Some(wrapping::parse(session, specification).await?),
         None => None,
     };
-    let is_ttlv = wrapping.as_ref().is_some_and(|it| it.is_ttlv);
+    let is_ttlv = wrapping.as_ref().is_some_and(|wrapping| wrapping.is_ttlv);
     let is_traditional = key.algorithm.has_public_key() && format != key_format::PKCS8;
     let request =
         FetchObject { name: key.name.clone(), options: FetchOptions { is_traditional, wrapping } };
@@ -92,7 +92,12 @@ async fn get_secret(
             } else {
                 key_value(&ciphertext, format)
             };
-            (value, specification.map(|it| wrapping::describe(it, &iv, is_ttlv, session.version)))
+            (
+                value,
+                specification.map(|specification| {
+                    wrapping::describe(specification, &iv, is_ttlv, session.version)
+                }),
+            )
         }
     };
     Ok((description, key_block::render(&description, format, value, data)?))

@@ -72,7 +72,7 @@ pub(super) async fn revoke(session: &mut Session<'_>, payload: &Item) -> Respons
     let message = message.map(|text| &text[..text.floor_char_boundary(REASON_MAX - 32)]);
     let fields = [tag::REVOCATION_REASON_CODE.enumeration(code)]
         .into_iter()
-        .chain(message.map(|it| tag::REVOCATION_MESSAGE.text(it)));
+        .chain(message.map(|message| tag::REVOCATION_MESSAGE.text(message)));
     let reason = to_stored(&Attribute::standard(tag::REVOCATION_REASON.structure(fields)))?;
     let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
     if matches!(code, revocation::KEY_COMPROMISE | revocation::CA_COMPROMISE) {

@@ -41,13 +41,14 @@ pub(super) async fn locate(session: &mut Session<'_>, payload: &Item) -> Respons
     let criteria = Criteria::parse(payload)?;
     let offset = payload.optional(tag::OFFSET_ITEMS)?.unwrap_or(0);
     // Some clients send 0 when they want no limit.
-    let maximum = payload.optional(tag::MAXIMUM_ITEMS)?.filter(|it| *it > 0).unwrap_or(usize::MAX);
+    let maximum =
+        payload.optional(tag::MAXIMUM_ITEMS)?.filter(|count| *count > 0).unwrap_or(usize::MAX);
     let (found, is_complete) = search(session, &criteria, maximum.saturating_add(offset)).await?;
     let ids: Vec<_> = found.iter().skip(offset).take(maximum).map(|found| found.id).collect();
     session.placeholder = if let [only] = ids[..] { Some(only) } else { None };
     let total = i32::try_from(found.len()).ok().filter(|_| is_complete && session.version >= V1_3);
     Ok(total
-        .map(|it| tag::LOCATED_ITEMS.integer(it))
+        .map(|count| tag::LOCATED_ITEMS.integer(count))
         .into_iter()
         .chain(ids.into_iter().map(identifier))
         .collect())
@@ -64,13 +65,15 @@ async fn search(
     let mut found = Vec::new();
     loop {
         let (objects, next) = session.call(&request).await?.value;
-        found.extend(objects.iter().filter(|it| criteria.matches(it)).map(|it| Match {
-            may_fetch: Reverse(it.may_fetch),
-            created_at: Reverse(it.key.created_at),
-            id: it.key.id,
+        found.extend(objects.iter().filter(|object| criteria.matches(object)).map(|object| {
+            Match {
+                may_fetch: Reverse(object.may_fetch),
+                created_at: Reverse(object.key.created_at),
+                id: object.key.id,
+            }
         }));
         // Only the pages of an index are ordered by time. Otherwise a newer key may still follow.
-        let fetchable = found.iter().filter(|it| it.may_fetch.0).count();
+        let fetchable = found.iter().filter(|candidate| candidate.may_fetch.0).count();
         if next.is_none() || (fetchable >= wanted && !request.attributes.is_empty()) {
             found.sort_unstable();
             return Ok((found, next.is_none()));
@@ -103,13 +106,14 @@ impl Criteria {
                 || (matches!(item.tag, tag::LINK | tag::APPLICATION_SPECIFIC_INFORMATION)
                     && fields.len() == 2)
         };
-        let stored = self
-            .attributes
-            .iter()
-            .filter(|it| matches!(it.access(), Access::Single | Access::Multiple) && is_exact(it));
+        let stored = self.attributes.iter().filter(|attribute| {
+            matches!(attribute.access(), Access::Single | Access::Multiple) && is_exact(attribute)
+        });
         let mut indexed = stored.map(to_stored).collect::<Result<Vec<_>, _>>()?;
         // Many objects share a group, so any other attribute is a better start.
-        indexed.sort_by_cached_key(|it| (!it.is_name(), it.name == tag::OBJECT_GROUP.to_string()));
+        indexed.sort_by_cached_key(|attribute| {
+            (!attribute.is_name(), attribute.name == tag::OBJECT_GROUP.to_string())
+        });
         Ok(indexed)
     }
 
@@ -120,7 +124,9 @@ impl Criteria {
         }
         let actual = if self.attributes.is_empty() { Vec::new() } else { attributes_of(object) };
         self.attributes.iter().all(|wanted| {
-            actual.iter().any(|it| it.name == wanted.name && self.accepts(wanted, &it.item.value))
+            actual.iter().any(|attribute| {
+                attribute.name == wanted.name && self.accepts(wanted, &attribute.item.value)
+            })
         })
     }
 
@@ -128,9 +134,10 @@ impl Criteria {
         match (&wanted.item.value, actual) {
             // Two values of a date attribute are the ends of a range.
             (Value::DateTime(_), Value::DateTime(date)) => {
-                let same_name = self.attributes.iter().filter(|it| it.name == wanted.name);
-                let ends = same_name.filter_map(|it| {
-                    if let Value::DateTime(end) = it.item.value { Some(end) } else { None }
+                let same_name =
+                    self.attributes.iter().filter(|attribute| attribute.name == wanted.name);
+                let ends = same_name.filter_map(|attribute| {
+                    if let Value::DateTime(end) = attribute.item.value { Some(end) } else { None }
                 });
                 ends.clone().any(|end| end <= *date) && ends.clone().any(|end| end >= *date)
             }
@@ -140,7 +147,7 @@ impl Criteria {
                 actual & mask == *mask
             }
             (Value::Structure(fields), Value::Structure(actual)) => {
-                fields.iter().all(|field| actual.iter().any(|it| is_same(field, it)))
+                fields.iter().all(|field| actual.iter().any(|candidate| is_same(field, candidate)))
             }
             (_, actual) => is_same(&wanted.item, &wanted.item.tag.with(actual.clone())),
         }
@@ -154,5 +161,5 @@ fn is_same(one: &Item, other: &Item) -> bool {
             matches!(item.tag, tag::UNIQUE_IDENTIFIER | tag::LINKED_OBJECT_IDENTIFIER);
         item.get().ok().filter(|_| is_identifier).and_then(KeyId::parse_any)
     };
-    one == other || id(one).is_some_and(|it| Some(it) == id(other))
+    one == other || id(one).is_some_and(|key_id| Some(key_id) == id(other))
 }

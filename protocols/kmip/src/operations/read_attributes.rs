@@ -24,13 +24,14 @@ pub(super) async fn get_attributes(session: &mut Session<'_>, payload: &Item) ->
     let mut attributes = attributes_of(&object);
     // Attributes that PyKMIP cannot parse are normally omitted. It cannot parse an Alternative Name
     // either, so a response that has one may as well be complete.
-    let is_complete = attributes.iter().any(|it| it.item.tag == tag::ALTERNATIVE_NAME);
-    let is_wanted = |it: &Attribute| {
-        it.exists_in(version)
+    let is_complete =
+        attributes.iter().any(|attribute| attribute.item.tag == tag::ALTERNATIVE_NAME);
+    let is_wanted = |attribute: &Attribute| {
+        attribute.exists_in(version)
             && if names.is_empty() {
-                is_complete || !it.is_returned_only_by_name(version)
+                is_complete || !attribute.is_returned_only_by_name(version)
             } else {
-                names.contains(&it.name)
+                names.contains(&attribute.name)
             }
     };
     if is_wanted(&digest_placeholder()) {
@@ -63,8 +64,10 @@ pub(super) async fn get_attribute_list(session: &mut Session<'_>, payload: &Item
     let mut seen = BTreeSet::new();
     let mut attributes = attributes_of(&object);
     attributes.extend(has_digest(session, &object).then(digest_placeholder));
-    attributes.retain(|it| it.exists_in(version) && seen.insert(it.name.clone()));
-    let references = attributes.iter().map(|it| encoding::render_reference(it, version));
+    attributes
+        .retain(|attribute| attribute.exists_in(version) && seen.insert(attribute.name.clone()));
+    let references =
+        attributes.iter().map(|attribute| encoding::render_reference(attribute, version));
     Ok([identifier(object.key.id)].into_iter().chain(references).collect())
 }
 
@@ -77,7 +80,7 @@ fn digest_placeholder() -> Attribute {
 pub(super) async fn check(session: &mut Session<'_>, payload: &Item) -> Response {
     let mask = payload
         .optional::<i32>(tag::CRYPTOGRAPHIC_USAGE_MASK)?
-        .map(|it| UsageMask(it.cast_unsigned()));
+        .map(|bits| UsageMask(bits.cast_unsigned()));
     let count = payload.optional::<u64>(tag::USAGE_LIMITS_COUNT)?;
     let object = session.load(payload).await?;
     if is_destroyed(&object.key) {
@@ -98,14 +101,14 @@ pub(super) async fn check(session: &mut Session<'_>, payload: &Item) -> Response
     ];
     let rejected: Vec<_> = exceeded
         .into_iter()
-        .filter(|it| it.1)
+        .filter(|limit| limit.1)
         .filter_map(|(tag, _)| payload.first(tag).cloned())
         .collect();
     if rejected.is_empty() {
         return Ok(vec![identifier(object.key.id)]);
     }
     session.placeholder = None;
-    let is_usage_mask = rejected.iter().all(|it| it.tag == tag::CRYPTOGRAPHIC_USAGE_MASK);
+    let is_usage_mask = rejected.iter().all(|item| item.tag == tag::CRYPTOGRAPHIC_USAGE_MASK);
     let reason = if is_usage_mask { Reason::UsageMask } else { Reason::PermissionDenied };
     Err(Failure {
         payload: rejected,

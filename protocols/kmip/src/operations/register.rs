@@ -30,8 +30,9 @@ const DEFAULT_NAMES: [&str; 6] = [
 pub(super) async fn register(session: &mut Session<'_>, payload: &Item) -> Response {
     let SuppliedObject { description, bytes, wrapping } = key_block::parse(payload)?;
     let mut template = Template::parse(payload, OBJECT)?;
-    template.stored.retain(|it| {
-        !it.is_name() || !it.value.text().is_some_and(|name| DEFAULT_NAMES.contains(&name))
+    template.stored.retain(|attribute| {
+        !attribute.is_name()
+            || !attribute.value.text().is_some_and(|name| DEFAULT_NAMES.contains(&name))
     });
     let KmipDescription { algorithm, bits, .. } = template.description;
     template.description = KmipDescription {

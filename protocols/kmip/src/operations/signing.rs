@@ -77,7 +77,7 @@ async fn sign_item(
     let parameters = parameters_for(session, payload, key).await?;
     let scheme = parameters
         .as_ref()
-        .map(|it| parameters::signature_scheme(it, key.algorithm))
+        .map(|given| parameters::signature_scheme(given, key.algorithm))
         .transpose()?
         .flatten();
     let salt_length = match parameters.filter(|_| scheme.is_some_and(Scheme::is_pss)) {
@@ -104,7 +104,7 @@ async fn mac_algorithm(
     if key.algorithm.family() == Family::RawAes {
         let named = parameters_for(session, payload, key)
             .await?
-            .map(|it| parameters::mac_algorithm(&it))
+            .map(|given| parameters::mac_algorithm(&given))
             .transpose()?
             .flatten();
         return named.map(Some).ok_or_else(|| {
@@ -113,7 +113,9 @@ async fn mac_algorithm(
         });
     }
     let named = own_parameters(payload)?.map(parameters::mac_algorithm).transpose()?.flatten();
-    if key.algorithm.family() == Family::Hmac && named.is_some_and(|it| it != key.algorithm) {
+    if key.algorithm.family() == Family::Hmac
+        && named.is_some_and(|algorithm| algorithm != key.algorithm)
+    {
         return Err(
             Reason::BadParameters.because("the Cryptographic Algorithm must be the key's own")
         );

@@ -7,7 +7,7 @@ const TAG: Tag = Tag(0x42_0020);
 
 fn items() -> impl Strategy<Value = Item> {
     let bytes = |step: usize| {
-        vec(any::<u8>(), 0..40).prop_map(move |it| it[..it.len() / step * step].into())
+        vec(any::<u8>(), 0..40).prop_map(move |bytes| bytes[..bytes.len() / step * step].into())
     };
     let leaf = prop_oneof![
         any::<i32>().prop_map(Value::Integer),

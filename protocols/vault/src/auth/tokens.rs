@@ -56,8 +56,8 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
     } else {
         let roles = requested
             .iter()
-            .filter(|it| *it != "default")
-            .map(|it| it.parse())
+            .filter(|name| *name != "default")
+            .map(|name| name.parse())
             .collect::<Result<_, _>>();
         roles.map_err(|_| {
             VaultError::invalid(
@@ -97,7 +97,7 @@ pub(crate) async fn look_up(call: &Call<'_>, field: TokenField) -> HandlerResult
     let token = &info.token;
     let public = json!({
         "accessor": token.id, "display_name": token.name, "policies": policies(&info.roles),
-        "ttl": seconds_left(&info, call.now()), "creation_ttl": info.ttl.map_or(0, |it| it.0 / 1_000),
+        "ttl": seconds_left(&info, call.now()), "creation_ttl": info.ttl.map_or(0, |ttl| ttl.0 / 1_000),
         "creation_time": token.created_at.0 / 1_000, "expire_time": token.expires_at, "issue_time": token.created_at,
         "renewable": token.renewable, "type": "service", "path": path, "orphan": is_orphan(&info), "num_uses": 0,
         "explicit_max_ttl": 0, "entity_id": "", "meta": null,
@@ -106,7 +106,11 @@ pub(crate) async fn look_up(call: &Call<'_>, field: TokenField) -> HandlerResult
 }
 
 pub(crate) async fn renew(call: &Call<'_>, field: TokenField) -> HandlerResult {
-    let ttl = call.fields.duration("increment")?.filter(|it| it.0 > 0).map(|it| values::Span(it.0));
+    let ttl = call
+        .fields
+        .duration("increment")?
+        .filter(|span| span.0 > 0)
+        .map(|span| values::Span(span.0));
     let NamedToken { id, text, info } =
         find(call, field).await?.ok_or_else(|| VaultError::rejected("token not found"))?;
     if !info.token.renewable {

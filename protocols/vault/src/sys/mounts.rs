@@ -44,7 +44,7 @@ pub(crate) async fn show_for_ui(call: &Call<'_>) -> HandlerResult {
 pub(crate) async fn show(call: &Call<'_>) -> HandlerResult {
     call.dispatch(&Authenticate {}).await?;
     let path = call.parameter(0).unwrap_or_default();
-    let location = engine_at(call, path).filter(|it| matches!(it.rest, "" | "tune"));
+    let location = engine_at(call, path).filter(|location| matches!(location.rest, "" | "tune"));
     let location = location.ok_or_else(|| {
         VaultError::rejected(format!("cannot fetch sysview for path \"{path}/\""))
     })?;
@@ -79,15 +79,15 @@ fn engine_at<'a>(call: &Call<'_>, path: &'a str) -> Option<Location<'a>> {
         .mounts
         .locate("", path)
         .ok()
-        .filter(|it| matches!(it.engine, Engine::Transit | Engine::Kv))
+        .filter(|location| matches!(location.engine, Engine::Transit | Engine::Kv))
 }
 
 fn engines(mounts: &Mounts) -> Value {
     let all = mounts
         .transit
         .iter()
-        .map(|it| (it, "transit"))
-        .chain(mounts.kv.iter().map(|it| (it, "kv")));
+        .map(|mount| (mount, "transit"))
+        .chain(mounts.kv.iter().map(|mount| (mount, "kv")));
     all.map(|(mount, kind)| (format!("{mount}/"), entry(mount, kind))).collect()
 }
 

@@ -42,14 +42,16 @@ async fn capabilities_of(call: &Call<'_>, path: &str) -> Result<Value, VaultErro
     let location =
         call.options.mounts.locate(&call.request.namespace, path.trim_start_matches('/'));
     let routes: Vec<_> = location.iter().flat_map(crate::routes::Location::routes).collect();
-    let key = routes.first().and_then(|it| KeyName::new(it.key_name()?).ok());
+    let key = routes.first().and_then(|matched| KeyName::new(matched.key_name()?).ok());
     let granted = call.dispatch(&ShowPermissions { key }).await?.value;
-    let has =
-        |right: Right| granted.namespace.iter().chain(&granted.key).any(|it| it == right.as_str());
+    let has = |right: Right| {
+        granted.namespace.iter().chain(&granted.key).any(|name| name == right.as_str())
+    };
     let mut capabilities = BTreeSet::new();
-    for route in routes.iter().map(|it| it.route) {
-        let is_self_service =
-            location.as_ref().is_ok_and(|it| matches!(it.engine, Engine::Auth | Engine::Login(_)));
+    for route in routes.iter().map(|matched| matched.route) {
+        let is_self_service = location
+            .as_ref()
+            .is_ok_and(|location| matches!(location.engine, Engine::Auth | Engine::Login(_)));
         if is_self_service || route.action.right().is_none_or(has) {
             capabilities.insert(match route.verb {
                 Verb::Read => "read",

@@ -50,7 +50,7 @@ impl<'a> Batch<'a> {
 
     /// Returns whether the items have a context, which all or none must have.
     pub(super) fn has_context(&self) -> Result<bool, VaultError> {
-        let has = |item: &Fields<'_>| item.text("context").map(|it| !it.is_empty());
+        let has = |item: &Fields<'_>| item.text("context").map(|context| !context.is_empty());
         let first = has(&self.items()[0])?;
         for item in &self.items()[1..] {
             if has(item)? != first {
@@ -78,8 +78,8 @@ impl<'a> Batch<'a> {
 
     /// The response of `rewrap`, `hmac`, `sign` and `verify`, whose status does not depend on the items.
     pub(super) fn reply(&self, mut results: ItemResults) -> HandlerResult {
-        let is_denied = |it: &Result<Object, VaultError>| {
-            it.as_ref().is_err_and(|it| it.status() == StatusCode::FORBIDDEN)
+        let is_denied = |result: &Result<Object, VaultError>| {
+            result.as_ref().is_err_and(|error| error.status() == StatusCode::FORBIDDEN)
         };
         let Some(items) = self.items.as_ref().filter(|_| !results.iter().all(is_denied)) else {
             return results.swap_remove(0).map(Reply::data);
@@ -101,8 +101,8 @@ impl<'a> Batch<'a> {
     ) -> HandlerResult {
         let is_client_error = results
             .iter()
-            .filter_map(|it| it.as_ref().err())
-            .map(|it| it.status().is_client_error())
+            .filter_map(|result| result.as_ref().err())
+            .map(|error| error.status().is_client_error())
             .max();
         let status = match (is_client_error, partial_failure) {
             (None, _) => StatusCode::OK,
@@ -121,15 +121,15 @@ pub(super) fn partial_failure_status(body: &Fields<'_>) -> Result<Option<StatusC
     let parse = |code: i64| {
         let status = u16::try_from(code)
             .ok()
-            .filter(|it| (200..600).contains(it) && ![204, 304].contains(it));
-        let status = status.and_then(|it| StatusCode::from_u16(it).ok());
+            .filter(|code| (200..600).contains(code) && ![204, 304].contains(code));
+        let status = status.and_then(|code| StatusCode::from_u16(code).ok());
         status.ok_or_else(|| {
             VaultError::invalid(
                 "`partial_failure_response_code` must be a status from 200 to 599 that has a body",
             )
         })
     };
-    body.integer("partial_failure_response_code")?.filter(|it| *it != 0).map(parse).transpose()
+    body.integer("partial_failure_response_code")?.filter(|code| *code != 0).map(parse).transpose()
 }
 
 /// Sends the valid items to the leader in one request. `render` also gets the position of its item.

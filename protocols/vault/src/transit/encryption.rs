@@ -51,8 +51,8 @@ pub(crate) async fn encrypt(call: &Call<'_>) -> HandlerResult {
         parsed = parse(&named)?;
     }
     let request = |items| Encrypt { name: named.name.clone(), items };
-    let results = run(call, named.context(KeyOperation::Encrypt), parsed, request, |_, it| {
-        Ok(ciphertext(&named, &it))
+    let results = run(call, named.context(KeyOperation::Encrypt), parsed, request, |_, result| {
+        Ok(ciphertext(&named, &result))
     })
     .await?;
     batch.reply_with_status(results, partial_failure)
@@ -127,8 +127,8 @@ pub(crate) async fn decrypt(call: &Call<'_>) -> HandlerResult {
     let parsed = batch
         .parse(|item| to_decrypt(&named, item).map(|(item, version)| (item, Some(version))))?;
     let request = |items| Decrypt { name: named.name.clone(), items, recipients: Vec::new() };
-    let render = |_, it: OperationResult| {
-        Ok(Object::default().with_datum("plaintext", Datum::base64(&plain(it.secret)?)))
+    let render = |_, result: OperationResult| {
+        Ok(Object::default().with_datum("plaintext", Datum::base64(&plain(result.secret)?)))
     };
     batch.reply_with_status(
         run(call, named.context(KeyOperation::Decrypt), parsed, request, render).await?,
@@ -157,8 +157,8 @@ pub(crate) async fn rewrap(call: &Call<'_>) -> HandlerResult {
     })?;
     let request = |items| Reencrypt { name: named.name.clone(), items };
     batch.reply(
-        run(call, named.context(KeyOperation::Decrypt), parsed, request, |_, it| {
-            Ok(ciphertext(&named, &it))
+        run(call, named.context(KeyOperation::Decrypt), parsed, request, |_, result| {
+            Ok(ciphertext(&named, &result))
         })
         .await?,
     )
@@ -174,7 +174,7 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
         }
     };
     let bits = [128, 256, 512].into_iter().find(|bits: &u16| {
-        fields.integer("bits").is_ok_and(|it| it.unwrap_or(256) == i64::from(*bits))
+        fields.integer("bits").is_ok_and(|requested| requested.unwrap_or(256) == i64::from(*bits))
     });
     let bits = bits
         .ok_or_else(|| VaultError::invalid("invalid bit length: `bits` must be 128, 256 or 512"))?;
@@ -198,8 +198,8 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
     let generated = call
         .dispatch(&request)
         .await
-        .map_err(|it| named.context(KeyOperation::Encrypt).explain(it))?;
-    if version.is_some_and(|it| it != generated.version) {
+        .map_err(|error| named.context(KeyOperation::Encrypt).explain(error))?;
+    if version.is_some_and(|requested| requested != generated.version) {
         return Err(VaultError::rejected(
             "until the cluster is upgraded, `key_version` of a data key must be the latest version",
         ));
@@ -251,7 +251,7 @@ fn check_padding(item: &Fields<'_>) -> Result<(), VaultError> {
 fn ciphertext(named: &NamedKey, result: &OperationResult) -> Object {
     let has_header = named.key.as_ref().is_some_and(|key| key.algorithm.family() == Family::Aead);
     let is_migrated =
-        has_header && Header::parse(&result.bytes).is_ok_and(|it| it.suite.is_vault());
+        has_header && Header::parse(&result.bytes).is_ok_and(|header| header.suite.is_vault());
     let bytes = &result.bytes[if is_migrated { HEADER_LEN } else { 0 }..];
     Object::default()
         .with("ciphertext", versioned(result.version, bytes))

@@ -59,17 +59,17 @@ async fn export_public(call: &Call<'_>, selected: Versions) -> HandlerResult {
     let versions: Vec<_> = shown
         .versions
         .iter()
-        .filter(|it| [Versions::All, Versions::One(it.version)].contains(&selected))
+        .filter(|entry| [Versions::All, Versions::One(entry.version)].contains(&selected))
         .collect();
     if versions.is_empty() {
         return Err(VaultError::rejected("version does not exist or cannot be found"));
     }
-    if versions.iter().all(|it| it.public_key.is_empty()) {
+    if versions.iter().all(|entry| entry.public_key.is_empty()) {
         return Err(Error::Forbidden.into());
     }
     let keys: Value = versions
         .iter()
-        .map(|it| (it.version.to_string(), public_key_text(key.algorithm, &it.public_key)))
+        .map(|entry| (entry.version.to_string(), public_key_text(key.algorithm, &entry.public_key)))
         .collect();
     Ok(Reply::data(json!({ "name": key.name, "type": type_name(key), "keys": keys })))
 }
@@ -161,7 +161,7 @@ pub(crate) async fn back_up(call: &Call<'_>) -> HandlerResult {
     };
     if let Some(text) = named.key.as_ref().map_or(Some("key not found"), obstacle) {
         // This node may not have applied the change that allowed backups yet.
-        if !show(call, &named.name).await.is_ok_and(|it| obstacle(&it.key).is_none()) {
+        if !show(call, &named.name).await.is_ok_and(|shown| obstacle(&shown.key).is_none()) {
             return Err(explain(call.reject_if_authorized(&request, text).await));
         }
     }

@@ -21,8 +21,8 @@ pub(crate) async fn generate(call: &Call<'_>) -> HandlerResult {
         Ok((MacItem { message: input(item)?, version, algorithm: None, transit_hash }, version))
     })?;
     let request = |items| Mac { name: named.name.clone(), items };
-    let render = |_, it: OperationResult| {
-        Ok(Object::default().with("hmac", versioned(it.version, &it.bytes)))
+    let render = |_, result: OperationResult| {
+        Ok(Object::default().with("hmac", versioned(result.version, &result.bytes)))
     };
     batch.reply(run(call, named.context(KeyOperation::Hmac), parsed, request, render).await?)
 }
@@ -51,7 +51,7 @@ pub(super) async fn verify(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
         ))
     })?;
     let request = |items| VerifyMac { name: named.name.clone(), items };
-    let render = |_, it: OperationResult| Ok(!it.is_invalid);
+    let render = |_, result: OperationResult| Ok(!result.is_invalid);
     batch.reply(with_verdicts(
         run(call, named.context(KeyOperation::VerifyHmac), parsed, request, render).await?,
         batch,

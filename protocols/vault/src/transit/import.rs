@@ -62,7 +62,7 @@ pub(crate) async fn import_version(call: &Call<'_>) -> HandlerResult {
     let imported = call.dispatch(&ImportTransitVersion { name: named.name.clone(), import }).await;
     imported
         .map(|_| Reply::empty())
-        .map_err(|it| named.context(KeyOperation::ImportVersion).explain(it))
+        .map_err(|error| named.context(KeyOperation::ImportVersion).explain(error))
 }
 
 fn wrapped(fields: &Fields<'_>) -> Result<WrappedImport, VaultError> {
@@ -98,7 +98,7 @@ pub(crate) async fn restore(call: &Call<'_>) -> HandlerResult {
     let in_body = call.fields.text("name")?;
     let name = call
         .parameter(0)
-        .or(Some(&*in_body).filter(|it| !it.is_empty()))
+        .or(Some(&*in_body).filter(|name| !name.is_empty()))
         .map(KeyName::new)
         .transpose();
     let name = name.map_err(|error| VaultError::invalid(error.to_string()))?;

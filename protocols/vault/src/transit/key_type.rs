@@ -31,7 +31,8 @@ const ROTATION_PERIOD_MIN: Span = Span::from_hours(1);
 /// Reads the field `type`.
 pub(crate) fn algorithm(fields: &Fields<'_>) -> Result<Algorithm, VaultError> {
     let name = fields.text("type")?;
-    let found = TYPES.iter().find(|(it, _)| name.is_empty() || it.eq_ignore_ascii_case(&name));
+    let found =
+        TYPES.iter().find(|(known, _)| name.is_empty() || known.eq_ignore_ascii_case(&name));
     found
         .map(|(_, algorithm)| *algorithm)
         .ok_or_else(|| VaultError::invalid(format!("unknown key type {name}")))
@@ -41,14 +42,14 @@ pub(crate) fn algorithm(fields: &Fields<'_>) -> Result<Algorithm, VaultError> {
 pub(crate) fn type_name(key: &Key) -> &'static str {
     let algorithm =
         if key.algorithm.family() == Family::Hmac { Algorithm::HmacSha256 } else { key.algorithm };
-    TYPES.iter().find(|(_, it)| *it == algorithm).map_or(algorithm.as_str(), |(name, _)| name)
+    TYPES.iter().find(|(_, known)| *known == algorithm).map_or(algorithm.as_str(), |(name, _)| name)
 }
 
 /// Whether any transit operation works with the key.
 pub(crate) fn is_transit_key(key: &Key) -> bool {
     [KeyUse::TransitMac, KeyUse::Verify]
         .iter()
-        .any(|it| it.is_supported_by(key.algorithm, key.purpose))
+        .any(|key_use| key_use.is_supported_by(key.algorithm, key.purpose))
 }
 
 /// Reads `auto_rotate_period`. The inner `None` turns rotation off.
@@ -124,16 +125,16 @@ pub(crate) fn describe(TransitKey { key, versions }: &TransitKey) -> Value {
     let mut data = json!({
         "name": key.name, "type": type_name(key), "derived": key.traits.is_derived(),
         "deletion_allowed": !key.deletion_protection,
-        "min_available_version": transit.min_available.map_or(0, |it| it.0),
+        "min_available_version": transit.min_available.map_or(0, |version| version.0),
         "min_decryption_version": key.decrypt_from(),
-        "min_encryption_version": key.lifecycle.protect_from.map_or(0, |it| it.0),
+        "min_encryption_version": key.lifecycle.protect_from.map_or(0, |version| version.0),
         // Clients take this for the version that signs, which a staged version does not.
         "latest_version": key.primary,
         "exportable": key.traits.export == Export::Plaintext, "allow_plaintext_backup": transit.allows_backup,
         "supports_encryption": supports(KeyUse::Encrypt), "supports_decryption": supports(KeyUse::Decrypt) || (is_public_only && family == Family::Rsa),
         "supports_signing": supports(KeyUse::Verify),
         "supports_derivation": KeyDerivation::Context.supports(key.algorithm, key.purpose),
-        "auto_rotate_period": key.rotation.map_or(0, |it| it.period.0 / 1_000), "imported_key": is_imported,
+        "auto_rotate_period": key.rotation.map_or(0, |rotation| rotation.period.0 / 1_000), "imported_key": is_imported,
     });
     if is_imported {
         data["imported_key_allow_rotation"] = transit.allows_rotation.into();
@@ -148,8 +149,10 @@ pub(crate) fn describe(TransitKey { key, versions }: &TransitKey) -> Value {
     if family == Family::Hmac {
         data["key_size"] = transit.mac_key_bytes.unwrap_or(key.algorithm.material().bytes).into();
     } else {
-        data["keys"] =
-            versions.iter().map(|it| (it.version.to_string(), describe_version(key, it))).collect();
+        data["keys"] = versions
+            .iter()
+            .map(|entry| (entry.version.to_string(), describe_version(key, entry)))
+            .collect();
     }
     data
 }

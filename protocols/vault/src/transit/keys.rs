@@ -26,7 +26,7 @@ pub(crate) async fn list(call: &Call<'_>) -> HandlerResult {
             call.dispatch(&ListKeys { filter: KeyFilter::default(), page }).await?.value;
         names.extend(
             keys.into_iter()
-                .map(|it| it.key)
+                .map(|listed| listed.key)
                 .filter(|key| is_transit_key(key) && !key.is_deleted())
                 .map(|key| key.name),
         );
@@ -51,7 +51,7 @@ pub(super) async fn show(call: &Call<'_>, name: &KeyName) -> Result<TransitKey, 
     let shown = call
         .dispatch(&ShowTransitKey { name: name.clone() })
         .await
-        .map_err(|it| context.explain(it))?
+        .map_err(|error| context.explain(error))?
         .value;
     if shown.key.is_deleted() || !is_transit_key(&shown.key) {
         Err(context.missing_key())
@@ -68,7 +68,7 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
             (Family::Hmac, size) => {
                 let size = u16::try_from(size)
                     .ok()
-                    .filter(|it| TransitProperties::MAC_KEY_BYTES.contains(it));
+                    .filter(|size| TransitProperties::MAC_KEY_BYTES.contains(size));
                 Some(size.ok_or_else(|| {
                     VaultError::invalid(
                         "invalid key size for HMAC key, must be between 32 and 512 bytes",
@@ -110,22 +110,25 @@ pub(crate) async fn delete(call: &Call<'_>) -> HandlerResult {
     } else {
         call.dispatch(&ScheduleKeyDestruction { name, after: None, force: false }).await
     };
-    deleted.map_err(|it| named.context(KeyOperation::Delete).explain(it))?;
+    deleted.map_err(|error| named.context(KeyOperation::Delete).explain(error))?;
     Ok(Reply::empty())
 }
 
 pub(crate) async fn rotate(call: &Call<'_>) -> HandlerResult {
     let named = call.named_key().await?;
     let rotated = call.dispatch(&RotateKey::new(named.name.clone())).await;
-    changed(call, rotated.map_err(|it| named.context(KeyOperation::Rotate).explain(it))?.value.key)
-        .await
+    changed(
+        call,
+        rotated.map_err(|error| named.context(KeyOperation::Rotate).explain(error))?.value.key,
+    )
+    .await
 }
 
 pub(crate) async fn configure(call: &Call<'_>) -> HandlerResult {
     let fields = &call.fields;
     let min_decryption_version = fields.version("min_decryption_version")?;
     let config = TransitConfig {
-        min_decryption_version: min_decryption_version.map(|it| it.max(Version::FIRST)),
+        min_decryption_version: min_decryption_version.map(|version| version.max(Version::FIRST)),
         min_encryption_version: match fields.version("min_encryption_version")? {
             Some(Version(0)) => Edit::Clear,
             version => version.into(),
@@ -140,7 +143,7 @@ pub(crate) async fn configure(call: &Call<'_>) -> HandlerResult {
     let configured = call.dispatch(&ConfigureTransitKey { name: named.name.clone(), config }).await;
     let reply = changed(
         call,
-        configured.map_err(|it| named.context(KeyOperation::Configure).explain(it))?.value,
+        configured.map_err(|error| named.context(KeyOperation::Configure).explain(error))?.value,
     )
     .await?;
     if min_decryption_version == Some(Version(0)) {
@@ -161,13 +164,14 @@ pub(crate) async fn trim(call: &Call<'_>) -> HandlerResult {
     };
     let named = call.named_key().await?;
     let trimmed = call.dispatch(&TrimTransitKey { name: named.name.clone(), first_kept }).await;
-    changed(call, trimmed.map_err(|it| named.context(KeyOperation::Trim).explain(it))?.value).await
+    changed(call, trimmed.map_err(|error| named.context(KeyOperation::Trim).explain(error))?.value)
+        .await
 }
 
 /// Describes a key after a change. The change has succeeded, so failing to read the versions, for
 /// which the caller may lack the permission, only leaves them out.
 async fn changed(call: &Call<'_>, key: Key) -> HandlerResult {
-    let mut versions = show(call, &key.name).await.map(|it| it.versions).unwrap_or_default();
-    versions.retain(|it| it.version <= key.latest());
+    let mut versions = show(call, &key.name).await.map(|shown| shown.versions).unwrap_or_default();
+    versions.retain(|entry| entry.version <= key.latest());
     Ok(Reply::data(describe(&TransitKey { key, versions })))
 }

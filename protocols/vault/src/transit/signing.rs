@@ -114,7 +114,7 @@ impl SignatureOptions {
                 signed.encoding = Some(if self.is_jws { Encoding::Raw } else { Encoding::Der });
                 if self.is_prehashed {
                     // An ECDSA signature does not say which hash function made the digest.
-                    signed.hash = DIGESTS.into_iter().find(|it| it.bytes() == input.len());
+                    signed.hash = DIGESTS.into_iter().find(|digest| digest.bytes() == input.len());
                     signed.hash = signed.hash.or(self.hash).or(Some(HashFunction::Sha256));
                 }
             }
@@ -164,7 +164,7 @@ pub(crate) async fn verify(call: &Call<'_>) -> HandlerResult {
         Ok::<_, VaultError>((!item.text("signature")?.is_empty(), !item.text("hmac")?.is_empty()))
     };
     let kinds = batch.items().iter().map(kind_of).collect::<Result<Vec<_>, _>>()?;
-    match (kinds[0], kinds.iter().all(|it| *it == kinds[0])) {
+    match (kinds[0], kinds.iter().all(|kind| *kind == kinds[0])) {
         ((true, false), true) => verify_signatures(call, &batch).await,
         ((false, true), true) => super::hmac::verify(call, &batch).await,
         ((false, false), true) => {
@@ -212,7 +212,7 @@ async fn verify_with(
         let signature = if options.is_jws {
             URL_SAFE_NO_PAD.decode(base64).ok()
         } else {
-            decode_base64(base64).map(|it| it.to_vec())
+            decode_base64(base64).map(|bytes| bytes.to_vec())
         };
         let signature =
             signature.ok_or_else(|| VaultError::invalid("invalid base64 signature value"))?;
@@ -227,8 +227,10 @@ async fn verify_with(
             && !crypto::key::is_der_signature(&item.signature)
     };
     // This depends on the key's type, so it is reported only after the leader has authorized the caller.
-    let unreadable: Vec<_> =
-        parsed.iter().map(|it| it.as_ref().is_ok_and(|(item, _)| is_unreadable(item))).collect();
+    let unreadable: Vec<_> = parsed
+        .iter()
+        .map(|result| result.as_ref().is_ok_and(|(item, _)| is_unreadable(item)))
+        .collect();
     let render = |position: usize, result: OperationResult| {
         options.check_supported(named)?;
         if unreadable[position] {

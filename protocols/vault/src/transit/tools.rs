@@ -22,7 +22,7 @@ const HASHES: [(&str, HashFunction); 9] = [
 ];
 
 pub(super) fn hash_function(name: &str) -> Option<HashFunction> {
-    HASHES.iter().find(|(it, _)| *it == name).map(|(_, function)| *function)
+    HASHES.iter().find(|(known, _)| *known == name).map(|(_, function)| *function)
 }
 
 pub(crate) async fn hash(call: &Call<'_>) -> HandlerResult {
@@ -33,7 +33,7 @@ pub(crate) async fn hash(call: &Call<'_>) -> HandlerResult {
     let encode = format(call, "hex")?;
     let in_body = call.fields.optional_text("algorithm")?;
     let name = call.parameter(0).or(in_body.as_deref()).unwrap_or("sha2-256");
-    let algorithm = hash_function(name).filter(|it| *it != HashFunction::Sha1);
+    let algorithm = hash_function(name).filter(|function| *function != HashFunction::Sha1);
     let algorithm =
         algorithm.ok_or_else(|| VaultError::invalid(format!("unsupported algorithm {name}")))?;
     let sum =
@@ -58,8 +58,8 @@ pub(crate) async fn random(call: &Call<'_>) -> HandlerResult {
         None => Some(call.fields.integer("bytes")?.unwrap_or(32)),
     };
     let bytes = bytes
-        .filter(|it| (1..=RANDOM_MAX.into()).contains(it))
-        .and_then(|it: i64| usize::try_from(it).ok());
+        .filter(|count| (1..=RANDOM_MAX.into()).contains(count))
+        .and_then(|count: i64| usize::try_from(count).ok());
     let bytes = bytes
         .ok_or_else(|| VaultError::invalid(format!("\"bytes\" must be from 1 to {RANDOM_MAX}")))?;
     let encode = format(call, "base64")?;
