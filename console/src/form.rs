@@ -41,6 +41,7 @@ impl Form<'_> {
 
     /// With this key, reloading the result or retrying after a timeout cannot make the change twice.
     fn idempotency_key(&self, context: &Context) -> Result<String> {
+        // A change may have been applied despite a server error, so its retry needs the same key.
         if self.error.is_some_and(|error| error.status >= 500) {
             return Ok(context.parameter("submission").to_owned());
         }
@@ -130,4 +131,14 @@ fn pairs_are_read_as_browsers_send_them() {
     assert_eq!(pairs("a = 1\r\n\r\nb=x=y\r\n").unwrap(), [("a", "1"), ("b", "x=y")].into());
     assert!(pairs("a").unwrap_err().to_string().contains("name=value"));
     assert!(pairs("a=1\na=2").unwrap_err().to_string().contains("repeat"));
+}
+
+#[test]
+fn a_text_area_fits_its_text_and_keeps_a_leading_line_break() {
+    for (value, example, rows) in [("\na", "", 4), ("", "a\nb\nc", 5), (&"a\n".repeat(40), "", 24)]
+    {
+        let html = text_area("Labels", "labels", value, example).into_string();
+        assert!(html.contains(&format!("rows=\"{rows}\"")), "{html}");
+        assert!(html.contains(&format!(">\n{value}</textarea>")), "{html}");
+    }
 }

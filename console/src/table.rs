@@ -58,3 +58,32 @@ fn render(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys(names: &[&'static str]) -> String {
+        let columns = columns! { |name: &'static str|
+            "Name" => { (name) }
+            "Bytes", "number" => { (name.len()) }
+        };
+        table("Keys", &columns, names.iter().copied(), "Run `key create`.").into_string()
+    }
+
+    #[test]
+    fn a_cell_is_escaped_and_has_the_class_of_its_heading() {
+        let html = keys(&["<b>"]);
+        for part in [
+            r#"<th scope="col">Name</th><th class="number" scope="col">Bytes</th>"#,
+            r#"<tr><td>&lt;b&gt;</td><td class="number">3</td></tr>"#,
+        ] {
+            assert!(html.contains(part), "{html}");
+        }
+    }
+
+    #[test]
+    fn a_table_without_rows_is_replaced_by_its_hint() {
+        assert_eq!(keys(&[]), r#"<p class="empty">Run <code>key create</code>.</p>"#);
+    }
+}

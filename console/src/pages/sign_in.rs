@@ -73,7 +73,8 @@ pub(super) async fn log_in(request: &BrowserRequest, login: Value, rejection: &s
 
 /// The page to show after signing in. It is always a page of the console.
 fn next_page(wanted: &str) -> &str {
-    if wanted.starts_with("/ui/") && wanted.bytes().all(|it| it.is_ascii_graphic()) {
+    // The target comes from the request, so an unchecked one could redirect a user to another site.
+    if wanted.starts_with("/ui/") && wanted.bytes().all(|byte| byte.is_ascii_graphic()) {
         wanted
     } else {
         "/ui/"

@@ -74,6 +74,7 @@ fn order_json(urls: Urls<'_>, order: &AcmeOrder) -> Value {
         order.dns_names.iter().map(|name| json!({"type": "dns", "value": name})).collect();
     let authorization = |position| urls.of(AcmeResource::Authorization(order.id, position));
     let mut object = json!({
+        // An order is never `pending`: the ACME binding has already authorized its names.
         "status": if order.certificate.is_some() { "valid" } else { "ready" },
         "expires": values::Time(order.expires_at.0),
         "authorizations": (0..identifiers.len()).map(authorization).collect::<Vec<_>>(),
@@ -89,6 +90,7 @@ fn order_json(urls: Urls<'_>, order: &AcmeOrder) -> Value {
 /// The binding has authorized the name, so there is no challenge.
 fn authorization(order: &AcmeOrder, position: usize) -> Option<Value> {
     let name = order.dns_names.get(position)?;
+    // A wildcard's authorization names the parent domain, without `*.` (RFC 8555, section 7.1.4).
     let parent = name.strip_prefix("*.");
     let mut object = json!({
         "status": "valid",
@@ -104,4 +106,63 @@ fn authorization(order: &AcmeOrder, position: usize) -> Option<Value> {
 
 fn json_response(body: &Value) -> Response {
     ([(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use model_types::{Time, TokenId};
+
+    use super::*;
+
+    const URLS: Urls<'static> = Urls { host: "kms.example", binding: MachineId([1; 16]) };
+    const ID: TokenId = TokenId([2; 16]);
+
+    fn order() -> AcmeOrder {
+        let dns_names = vec!["a.example".into(), "*.b.example".into()];
+        AcmeOrder { id: ID, dns_names, ttl: None, expires_at: Time(0), certificate: None }
+    }
+
+    #[test]
+    fn an_order_is_ready_until_it_has_a_certificate() {
+        let url = json!(URLS.of(AcmeResource::Certificate(ID)));
+        for (certificate, status, link) in
+            [(None, "ready", None), (Some(vec![1]), "valid", Some(&url))]
+        {
+            let object = order_json(URLS, &AcmeOrder { certificate, ..order() });
+            assert_eq!(object["status"], status);
+            assert_eq!(object.get("certificate"), link);
+            assert_eq!(object["authorizations"][1], URLS.of(AcmeResource::Authorization(ID, 1)));
+        }
+    }
+
+    #[test]
+    fn a_wildcard_authorization_names_the_parent_domain() {
+        for (position, name, wildcard) in
+            [(0, "a.example", Value::Null), (1, "b.example", json!(true))]
+        {
+            let object = authorization(&order(), position).unwrap();
+            assert_eq!(object["identifier"]["value"], name);
+            assert_eq!(object["wildcard"], wildcard);
+        }
+    }
+
+    #[test]
+    fn an_acme_object_has_its_status_and_location() {
+        use AcmeResource::{Account, Authorization, Finalize, NewAccount, NewOrder, Order};
+        let account = |is_new| AcmeObject::Account { is_new, is_deactivated: false };
+        for (requested, object, status, location) in [
+            (NewAccount, account(true), 201, Some(Account)),
+            (NewAccount, account(false), 200, Some(Account)),
+            (NewOrder, AcmeObject::Order(order()), 201, Some(Order(ID))),
+            (Finalize(ID), AcmeObject::Order(order()), 200, Some(Order(ID))),
+            (Authorization(ID, 1), AcmeObject::Order(order()), 200, None),
+            (Authorization(ID, 2), AcmeObject::Order(order()), 404, None),
+        ] {
+            let response = render(URLS, requested, object).into_response();
+            let actual =
+                response.headers().get(LOCATION).map(|url| url.to_str().unwrap().to_owned());
+            assert_eq!(response.status().as_u16(), status, "{requested}");
+            assert_eq!(actual, location.map(|resource| URLS.of(resource)), "{requested}");
+        }
+    }
 }

@@ -148,6 +148,7 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let Self { status, kind, detail } = self;
         let mut body = json!({"type": format!("urn:ietf:params:acme:error:{kind}"), "detail": detail, "status": status.as_u16()});
+        // RFC 8555, section 6.2, requires this error to list the supported algorithms.
         if kind == BAD_ALGORITHM {
             body["algorithms"] = Jws::algorithms().collect();
         }
@@ -161,5 +162,98 @@ impl IntoResponse for Problem {
             response.extensions_mut().insert(UnauthenticatedMarker);
         }
         response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_error_has_an_acme_status_and_type() {
+        let service = GatewayError::Service;
+        let field = |name: &str| service(Error::invalid_field(name, "wrong"));
+        for (error, status, kind) in [
+            (field("badNonce"), 400, "badNonce"),
+            (field("badCSR"), 400, "badCSR"),
+            (field("orderNotReady"), 403, "orderNotReady"),
+            (field("ttl"), 400, "malformed"),
+            (service(Error::Unauthenticated), 401, "unauthorized"),
+            (service(Error::Forbidden), 403, "unauthorized"),
+            (service(Error::Frozen), 403, "unauthorized"),
+            (service(Error::WrongState("the CA is disabled".into())), 403, "unauthorized"),
+            (service(Error::NotFound("the order".into())), 404, "malformed"),
+            (service(Error::QuotaExceeded("orders".into())), 429, "rateLimited"),
+            (service(Error::HsmUnavailable), 503, "serverInternal"),
+            (GatewayError::TooManyFailures, 429, "rateLimited"),
+            (GatewayError::Body(BodyError::TooLarge { max_bytes: 1 }), 413, "malformed"),
+            (GatewayError::Body(BodyError::TimedOut), 400, "malformed"),
+            (GatewayError::UnsupportedByLeader, 503, "serverInternal"),
+        ] {
+            let problem = Problem::from(error.clone());
+            assert_eq!((problem.status.as_u16(), problem.kind), (status, kind), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_failed_registration_is_explained_by_its_payload() {
+        use AcmeResource::{NewAccount, NewOrder};
+        use Error::{Forbidden, Unauthenticated};
+        for (error, resource, payload, expected) in [
+            (
+                Unauthenticated,
+                NewAccount,
+                json!({"onlyReturnExisting": true}),
+                (400, "accountDoesNotExist"),
+            ),
+            (Unauthenticated, NewAccount, json!({}), (400, "externalAccountRequired")),
+            (
+                Unauthenticated,
+                NewAccount,
+                json!({"externalAccountBinding": {}}),
+                (401, "unauthorized"),
+            ),
+            (Unauthenticated, NewOrder, json!({}), (401, "unauthorized")),
+            (Forbidden, NewAccount, json!({}), (403, "unauthorized")),
+        ] {
+            let problem = Problem::from(error).for_request(resource, &payload);
+            assert_eq!((problem.status.as_u16(), problem.kind), expected, "{resource} {payload}");
+        }
+    }
+
+    #[test]
+    fn only_a_temporary_problem_asks_for_a_retry() {
+        for (error, expected) in [
+            (Error::RateLimited("orders".into()), Some("60")),
+            (Error::ShuttingDown, Some("1")),
+            (Error::Forbidden, None),
+        ] {
+            let response = Problem::from(error).into_response();
+            let delay = response.headers().get(RETRY_AFTER).map(|value| value.to_str().unwrap());
+            assert_eq!(delay, expected, "{}", response.status());
+        }
+    }
+
+    async fn document(problem: Problem) -> Value {
+        let response = problem.into_response();
+        assert_eq!(response.headers()[CONTENT_TYPE], "application/problem+json");
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        serde_json::from_slice(&body).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_problem_document_hides_the_reason_for_an_internal_error() {
+        let expected = json!({
+            "type": "urn:ietf:params:acme:error:serverInternal", "detail": "internal error", "status": 500,
+        });
+        assert_eq!(document(Error::Internal("a private path".into()).into()).await, expected);
+    }
+
+    #[tokio::test]
+    async fn only_a_rejected_algorithm_lists_the_supported_ones() {
+        let rejected = document(JwsError::Algorithm.into()).await;
+        assert_eq!(rejected["type"], "urn:ietf:params:acme:error:badSignatureAlgorithm");
+        assert!(rejected["algorithms"].as_array().unwrap().contains(&json!("ES256")));
+        assert_eq!(document(JwsError::Key.into()).await.get("algorithms"), None);
     }
 }

@@ -48,6 +48,7 @@ async fn serve(State(gateway): State<Gateway<Services>>, request: Request) -> Re
     let urls = Urls { host: host.as_str(), binding };
     let mut response = match (resource, &head.method) {
         (AcmeResource::Directory, &Method::GET | &Method::HEAD) => objects::directory(urls),
+        // RFC 8555, section 7.2: a nonce comes with status 200 for HEAD, and with 204 for GET.
         (AcmeResource::NewNonce, &Method::HEAD) => StatusCode::OK.into_response(),
         (AcmeResource::NewNonce, &Method::GET) => StatusCode::NO_CONTENT.into_response(),
         (AcmeResource::Directory | AcmeResource::NewNonce, _) => {
@@ -60,6 +61,8 @@ async fn serve(State(gateway): State<Gateway<Services>>, request: Request) -> Re
                 action: action(resource),
                 ids: &ids,
                 client: &client,
+                // An ACME request is authenticated by the signature in its body, which the leader
+                // verifies.
                 credential: Ok(Credential::None),
             };
             let mut payload = Value::Null;
@@ -74,6 +77,7 @@ async fn serve(State(gateway): State<Gateway<Services>>, request: Request) -> Re
         _ => Problem::wrong_method().into_response(),
     };
     let headers = response.headers_mut();
+    // Responses carry a single-use nonce, which a cache must not repeat (RFC 8555, section 7.2).
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     // The nonce is made last, so that it is for the leader that has just responded.
     if let Some(nonce) =
@@ -102,6 +106,7 @@ async fn handle(
         return Err(RequestError::Malformed(Problem::wrong_media_type()));
     }
     let jws = Jws::parse(&body).map_err(|error| RequestError::Malformed(error.into()))?;
+    // The signed URL stops an intermediary from redirecting a request (RFC 8555, section 6.4).
     if jws.url != urls.of(resource) {
         return Err(RequestError::Malformed(Problem::wrong_url()));
     }
@@ -157,5 +162,33 @@ async fn dispatch(
         Action::FinalizeAcmeOrder => dispatcher.dispatch(request, &FinalizeAcmeOrder { jws }).await,
         Action::RevokeThroughAcme => dispatcher.dispatch(request, &RevokeThroughAcme { jws }).await,
         _ => dispatcher.dispatch(request, &ReadAcme { jws }).await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_acme_path_selects_its_action_and_matches_the_url_that_clients_sign() {
+        let urls = Urls { host: "kms.example:8443", binding: MachineId([1; 16]) };
+        let order = format!("orders/{}", "02".repeat(16));
+        for (rest, expected) in [
+            ("new-account", Action::ChangeAcmeAccount),
+            ("account", Action::ChangeAcmeAccount),
+            ("key-change", Action::ChangeAcmeAccount),
+            ("new-order", Action::CreateAcmeOrder),
+            ("revoke-cert", Action::RevokeThroughAcme),
+            ("orders", Action::ReadAcme),
+            (&order, Action::ReadAcme),
+            (&format!("{order}/authorizations/1"), Action::ReadAcme),
+            (&format!("{order}/finalize"), Action::FinalizeAcmeOrder),
+            (&format!("{order}/certificate"), Action::ReadAcme),
+        ] {
+            let path = format!("/acme/{}/{rest}", urls.binding);
+            let (_, resource) = AcmeResource::parse(&path).unwrap();
+            assert_eq!(action(resource), expected, "{rest}");
+            assert_eq!(urls.of(resource), format!("https://kms.example:8443{path}"));
+        }
     }
 }

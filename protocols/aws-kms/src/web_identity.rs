@@ -130,6 +130,7 @@ fn parse(body: &[u8]) -> Result<Input, AwsError> {
     }
     let seconds =
         form.duration_seconds.map_or(SECONDS_MAX.into(), |text| text.parse().unwrap_or(0));
+    // A duration that is not a number was read as 0, so the range check rejects it too.
     let seconds = number("DurationSeconds", seconds, 900..=SECONDS_MAX)?;
     let jwt = form.web_identity_token.ok_or_else(|| missing("WebIdentityToken"))?;
     let login = LoginRequest {
@@ -209,6 +210,36 @@ mod tests {
             let (code, message) =
                 parse(format!("{VALID}&{added}").as_bytes()).unwrap_err().parts(false);
             assert!(code == Code::Validation && message.contains(expected), "{added}: {message}");
+        }
+    }
+
+    #[test]
+    fn a_role_and_a_session_name_must_have_the_form_that_sts_requires() {
+        for (valid, replacement, member) in [
+            ("123456789012", "shop", "RoleArn"),
+            ("%3Arole%2F", "%3Auser%2F", "RoleArn"),
+            ("=ci", "=c", "RoleSessionName"),
+            ("=ci", "=c%2Fi", "RoleSessionName"),
+            ("=ci", &format!("={}", "c".repeat(65)), "RoleSessionName"),
+        ] {
+            let error = parse(VALID.replace(valid, replacement).as_bytes()).unwrap_err();
+            let (code, message) = error.parts(false);
+            assert!(
+                code == Code::Validation && message.contains(member),
+                "{replacement}: {message}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_failed_login_has_the_error_code_of_sts() {
+        for (error, expected) in [
+            (GatewayError::Service(Error::Unauthenticated), Code::InvalidIdentityToken),
+            (GatewayError::Service(Error::IssuerUnavailable), Code::IdpCommunicationError),
+            (GatewayError::TooManyFailures, Code::Throttling),
+            (GatewayError::MissingCredential, Code::MissingAuthenticationToken),
+        ] {
+            assert_eq!(explain(error.into()).parts(false).0, expected);
         }
     }
 }

@@ -115,7 +115,7 @@ impl VaultError {
 
     pub(crate) fn into_response(self) -> Response {
         let (status, text) = self.parts();
-        let errors = Vec::from_iter(Some(text).filter(|it| !it.is_empty()));
+        let errors = Vec::from_iter(Some(text).filter(|text| !text.is_empty()));
         let mut response = json_response(status, &json!({ "errors": errors }));
         if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
@@ -380,5 +380,76 @@ impl KeyContext<'_> {
             }
             _ => return None,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn not_found(kind: EntityKind) -> Error {
+        Error::NotFound("x".into()).with_detail(ErrorDetail::Entity(kind))
+    }
+
+    #[test]
+    fn each_error_has_vaults_status_and_text() {
+        for (error, status, text) in [
+            (Error::Unauthenticated, 403, "* invalid token"),
+            (Error::Forbidden, 403, "permission denied"),
+            (Error::Frozen, 403, "permission denied: "),
+            (not_found(EntityKind::Namespace), 404, "namespace not found"),
+            (not_found(EntityKind::Key), 400, "x"),
+            (Error::NotLeader { leader: None }, 503, "no leader"),
+        ] {
+            let (actual, message) = VaultError::from(error).parts();
+            assert!(actual == status && message.contains(text), "{text}: {actual} {message}");
+        }
+        assert_eq!(
+            VaultError::from(Error::Internal("a private path".into())).parts().1,
+            "internal error"
+        );
+    }
+
+    #[test]
+    fn a_vault_error_is_marked_if_it_is_temporary_or_rejects_the_credential() {
+        for (error, is_temporary, is_unauthenticated) in [
+            (GatewayError::MissingCredential, false, true),
+            (Error::Unauthenticated.into(), false, true),
+            (Error::Forbidden.into(), false, false),
+            (GatewayError::TooManyFailures, true, false),
+            (Error::HsmUnavailable.into(), true, false),
+            (Error::OutcomeUnknown.into(), false, false),
+        ] {
+            let response = VaultError::Gateway(error.clone()).into_response();
+            let marker = response.extensions().get::<UnauthenticatedMarker>();
+            assert_eq!(response.headers().contains_key(RETRY_AFTER), is_temporary, "{error:?}");
+            assert_eq!(marker.is_some(), is_unauthenticated, "{error:?}");
+        }
+    }
+
+    #[test]
+    fn a_key_error_is_worded_for_its_operation() {
+        use KeyOperation::{Decrypt, Encrypt, Read, Sign, Verify};
+        let name = &KeyName::new("orders").unwrap();
+        let detailed = |detail| Error::WrongState("x".into()).with_detail(detail);
+        let in_state = |state| detailed(ErrorDetail::KeyState { state, version: None });
+        for (operation, error, status, text) in [
+            (Read, not_found(EntityKind::Key), 404, ""),
+            (Encrypt, not_found(EntityKind::Key), 400, "encryption key not found"),
+            (Sign, in_state(State::DestructionScheduled), 400, "signing key not found"),
+            (Sign, in_state(State::Disabled), 400, "key \"orders\" is disabled"),
+            (Decrypt, detailed(ErrorDetail::VersionTooOld), 400, TOO_OLD),
+            (
+                Verify,
+                not_found(EntityKind::KeyVersion),
+                400,
+                "invalid signature: version is too new",
+            ),
+            (Read, Error::Forbidden, 403, "permission denied"),
+        ] {
+            let context = KeyContext { operation, name, key: None, version: None };
+            let (actual, message) = context.explain(error.into()).parts();
+            assert_eq!((actual.as_u16(), message.as_str()), (status, text), "{operation:?}");
+        }
     }
 }

@@ -88,8 +88,11 @@ fn render(
     format: Format,
 ) -> Object {
     let encode = |pem: &str| {
+        // The PEM may hold a private key, and a buffer that grew would leave a copy in freed
+        // memory.
         let mut text = Zeroizing::new(String::with_capacity(pem.len()));
         if format == Format::Der {
+            // Vault's `der` format is DER in Base64, which is the body of the PEM on one line.
             text.extend(pem.lines().filter(|line| !line.starts_with("-----")));
         } else {
             text.push_str(pem.trim_end());
@@ -175,4 +178,41 @@ fn ca(call: &Call<'_>) -> Result<Name, VaultError> {
 #[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
 fn internal(error: impl ToString) -> VaultError {
     Error::Internal(error.to_string()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pem(label: &str, body: &str) -> String {
+        format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n")
+    }
+
+    #[test]
+    fn an_issued_certificate_is_rendered_in_each_of_vaults_formats() {
+        let [leaf, issuer, root] =
+            ["le\naf", "issuer", "root"].map(|body| pem("CERTIFICATE", body));
+        let key = pem("EC PRIVATE KEY", "key");
+        let issued = IssuedCertificate {
+            certificate: leaf.clone(),
+            chain: format!("{issuer}{root}"),
+            serial: "0a1b2c".into(),
+            not_after: values::Time(5_999),
+        };
+        let bundle = format!("{key}{leaf}{issuer}");
+        for (format, texts) in [
+            (Format::Pem, [&*leaf, &*issuer, &*root, &*key]),
+            (Format::Der, ["leaf", "issuer", "root", "key"]),
+            (Format::PemBundle, [&*bundle, &*issuer, &*root, &*key]),
+        ] {
+            let [certificate, issuer, root, private_key] = texts.map(str::trim_end);
+            let expected = json!({
+                "certificate": certificate, "issuing_ca": issuer, "ca_chain": [issuer, root],
+                "private_key": private_key, "private_key_type": "ec",
+                "serial_number": "0a:1b:2c", "expiration": 5,
+            });
+            assert_eq!(json!(render(&issued, Some(key.clone().into()), format)), expected);
+        }
+        assert_eq!(json!(render(&issued, None, Format::Pem)).get("private_key"), None);
+    }
 }

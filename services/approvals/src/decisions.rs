@@ -47,7 +47,7 @@ impl ApprovalService {
                 .subject
                 .groups()
                 .iter()
-                .filter_map(|it| Some(it.split_once('/')?.1.to_owned()))
+                .filter_map(|group| Some(group.split_once('/')?.1.to_owned()))
                 .collect();
             let method = caller.subject.method();
             let mfa = caller.subject.mfa();
@@ -123,6 +123,7 @@ fn check_decision(
     let request = &approval.request;
     let caller = &authz.caller().principal;
     let people = authz.people(caller)?;
+    // Comparing people as well as principals stops a requester who uses a second credential.
     if *caller == request.requester || !people.is_disjoint(&authz.people(&request.requester)?) {
         return Err(Error::SelfApproval);
     }

@@ -25,7 +25,7 @@ impl ApprovalService {
             let expected = authz
                 .request()
                 .precondition
-                .expected(view::approval_rule(authz, &scope, id)?.map(|it| it.revision));
+                .expected(view::approval_rule(authz, &scope, id)?.map(|rule| rule.revision));
             Ok(model::PutApprovalRule { rule: parse(&scope, id, new)?, scope, expected })
         };
         let (permit, ReadResponse { value: change, .. }) =
@@ -45,7 +45,7 @@ impl ApprovalService {
             let expected = authz
                 .request()
                 .precondition
-                .expected(view::approval_rule(authz, &scope, id)?.map(|it| it.revision));
+                .expected(view::approval_rule(authz, &scope, id)?.map(|rule| rule.revision));
             Ok(DeleteApprovalRule { scope, id: id.clone(), expected })
         };
         let (permit, response) = self.requests.decide::<ChangeAccess, _>(request, decide).await?;
@@ -58,7 +58,7 @@ impl ApprovalService {
         id: &Name,
     ) -> Result<ReadResponse<ApprovalRule>, Error> {
         let ReadResponse { value, index } = self.rules(request).await?;
-        let rule = value.into_iter().find(|it| it.id == id.as_str());
+        let rule = value.into_iter().find(|rule| rule.id == id.as_str());
         Ok(ReadResponse {
             value: rule.ok_or_else(|| Error::NotFound(format!("the approval rule {id}").into()))?,
             index,
@@ -74,7 +74,7 @@ impl ApprovalService {
             let scope = &authz.resource().scope;
             Ok(view::approval_rules(authz, scope)?
                 .into_iter()
-                .map(|it| render(scope, it))
+                .map(|rule| render(scope, rule))
                 .collect())
         };
         self.requests.read::<ReadAccess, _>(request, read).await
@@ -89,7 +89,7 @@ fn parse(scope: &Scope, id: &Name, new: &PutApprovalRule) -> Result<model::Appro
     }
     for (index, operation) in new.operations.iter().enumerate() {
         if !Right::covered_by(operation)
-            .any(|it| *scope == Scope::Cluster || !it.is_cluster_scoped())
+            .any(|right| *scope == Scope::Cluster || !right.is_cluster_scoped())
         {
             let rule = format!(
                 "be actions or groups that can wait for approval in {scope}, such as `schedule_key_destruction` or `export_keys`, \
@@ -99,17 +99,18 @@ fn parse(scope: &Scope, id: &Name, new: &PutApprovalRule) -> Result<model::Appro
             return Err(invalid("operations", &rule));
         }
     }
-    let approvals =
-        u8::try_from(new.approvals).ok().filter(|it| (1..=Quorum::APPROVALS_MAX).contains(it));
+    let approvals = u8::try_from(new.approvals)
+        .ok()
+        .filter(|count| (1..=Quorum::APPROVALS_MAX).contains(count));
     let approvals = approvals
         .ok_or_else(|| invalid("approvals", &format!("be from 1 to {}", Quorum::APPROVALS_MAX)))?;
-    let expires_after = new.expires_after.map_or(Quorum::EXPIRY_DEFAULT, |it| Span(it.0));
+    let expires_after = new.expires_after.map_or(Quorum::EXPIRY_DEFAULT, |span| Span(span.0));
     if !(Span(1000)..=Quorum::EXPIRY_MAX).contains(&expires_after) {
         return Err(invalid("expires_after", "be from 1s to 30d"));
     }
     let Approvers { group, role, method, mfa } = new.from.clone();
-    let group = group.map(|it| it.strip_prefix("group:").unwrap_or(&it).to_owned());
-    if group.as_ref().is_some_and(|it| RoleHolder::parse(&format!("group:{it}")).is_none()) {
+    let group = group.map(|name| name.strip_prefix("group:").unwrap_or(&name).to_owned());
+    if group.as_ref().is_some_and(|name| RoleHolder::parse(&format!("group:{name}")).is_none()) {
         return Err(invalid("from.group", "have the form `<issuer>/<name>`"));
     }
     if group.is_some() && role.is_some() {
@@ -121,9 +122,9 @@ fn parse(scope: &Scope, id: &Name, new: &PutApprovalRule) -> Result<model::Appro
         })?;
         let keys = keys
             .iter()
-            .map(|it| parse_key(scope, it))
+            .map(|key| parse_key(scope, key))
             .collect::<Option<Vec<_>>>()
-            .filter(|it| !it.is_empty());
+            .filter(|keys| !keys.is_empty());
         Ok((
             principal,
             keys.ok_or_else(|| {
@@ -148,7 +149,7 @@ fn parse_key(scope: &Scope, text: &str) -> Option<Scope> {
         Some((namespace, name)) => (Namespace::new(namespace).ok()?, name),
         None => (scope.namespace().cloned().unwrap_or_default(), text),
     };
-    Some(Scope::Key(namespace, KeyName::new(name).ok()?)).filter(|it| scope.contains(it))
+    Some(Scope::Key(namespace, KeyName::new(name).ok()?)).filter(|key| scope.contains(key))
 }
 
 fn render(scope: &Scope, rule: model::ApprovalRule) -> ApprovalRule {
@@ -169,8 +170,8 @@ fn render(scope: &Scope, rule: model::ApprovalRule) -> ApprovalRule {
     let covers: BTreeSet<_> = rule
         .operations
         .iter()
-        .flat_map(|it| Right::covered_by(it))
-        .map(|it| it.to_string())
+        .flat_map(|operation| Right::covered_by(operation))
+        .map(|right| right.to_string())
         .collect();
     ApprovalRule {
         id: rule.id.to_string(),
@@ -182,5 +183,65 @@ fn render(scope: &Scope, rule: model::ApprovalRule) -> ApprovalRule {
         expires_after: values::Span(expires_after.0),
         exempt: rule.exempt.iter().map(exemption).collect(),
         revision: rule.revision.0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn shop() -> Scope {
+        Scope::Namespace(Namespace::new("shop").unwrap())
+    }
+
+    fn parse_with(field: &str, value: &Value) -> Result<model::ApprovalRule, Error> {
+        let mut rule = json!({"operations": ["schedule_key_destruction"], "approvals": 2});
+        rule[field] = value.clone();
+        parse(&shop(), &Name::new("rule").unwrap(), &serde_json::from_value(rule).unwrap())
+    }
+
+    fn exempt(keys: &[&str]) -> Value {
+        json!([{"principal": format!("machine:{}", "01".repeat(16)), "keys": keys}])
+    }
+
+    #[test]
+    fn an_invalid_approval_rule_names_the_wrong_field() {
+        for (field, value, is_valid) in [
+            ("operations", json!([]), false),
+            ("operations", json!(["export_keys"]), true),
+            ("operations", json!(["export_keys", "encrypt"]), false),
+            ("approvals", json!(0), false),
+            ("approvals", json!(8), true),
+            ("approvals", json!(9), false),
+            ("approvals", json!(257), false),
+            ("expires_after", json!("30d"), true),
+            ("expires_after", json!("31d"), false),
+            ("from", json!({"group": "no-issuer"}), false),
+            ("exempt", exempt(&["orders"]), true),
+            ("exempt", exempt(&[]), false),
+            ("exempt", exempt(&["orders", "other/orders"]), false),
+            ("exempt", json!([{"principal": "?", "keys": ["orders"]}]), false),
+        ] {
+            match parse_with(field, &value) {
+                Ok(_) => assert!(is_valid, "{field}: {value} was accepted"),
+                Err(error) => assert!(
+                    !is_valid && error.to_string().contains(&format!("`{field}")),
+                    "{value}: {error}"
+                ),
+            }
+        }
+    }
+
+    #[test]
+    fn an_approval_rule_is_shown_without_redundant_prefixes() {
+        for (field, given, expected) in [
+            ("from", json!({"group": "group:corp/security"}), json!({"group": "corp/security"})),
+            ("exempt", exempt(&["shop/orders", "cards"]), exempt(&["orders", "cards"])),
+        ] {
+            let shown = render(&shop(), parse_with(field, &given).unwrap());
+            assert_eq!(json!(shown)[field], expected);
+        }
     }
 }

@@ -66,6 +66,8 @@ impl From<GatewayError> for XksError {
             GatewayError::Body(BodyError::TooLarge { .. }) => {
                 return ErrorName::UnsupportedOperation.with("The body must have at most 64 KiB.");
             }
+            // The services report a key's usage mask as a wrong state, but XKS has an error for key
+            // usage.
             GatewayError::Service(error @ Error::WrongState(_)) => {
                 let is_masked = error.detail() == Some(&ErrorDetail::UsageMask);
                 let name =
@@ -114,5 +116,53 @@ impl IntoResponse for XksError {
             response.extensions_mut().insert(UnauthenticatedMarker);
         }
         response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_error_has_an_xks_name_and_status() {
+        let service = GatewayError::Service;
+        let wrong_state = || Error::WrongState("disabled".into());
+        for (error, name, status) in [
+            (
+                GatewayError::Body(BodyError::TooLarge { max_bytes: 1 }),
+                ErrorName::UnsupportedOperation,
+                501,
+            ),
+            (GatewayError::MissingCredential, ErrorName::AuthenticationFailed, 401),
+            (GatewayError::TooManyFailures, ErrorName::AuthenticationFailed, 401),
+            (service(Error::Unauthenticated), ErrorName::AuthenticationFailed, 401),
+            (service(Error::Forbidden), ErrorName::AccessDenied, 403),
+            (service(wrong_state()), ErrorName::InvalidState, 400),
+            (
+                service(wrong_state().with_detail(ErrorDetail::UsageMask)),
+                ErrorName::InvalidKeyUsage,
+                400,
+            ),
+            (service(Error::Cryptographic), ErrorName::InvalidCiphertext, 400),
+            (service(Error::NotFound("the key".into())), ErrorName::KeyNotFound, 404),
+            (service(Error::RateLimited("requests".into())), ErrorName::Throttling, 429),
+            (service(Error::NotLeader { leader: None }), ErrorName::DependencyTimeout, 503),
+            (service(Error::StorageFull), ErrorName::Internal, 500),
+        ] {
+            let actual = XksError::from(error.clone()).name;
+            assert_eq!((actual, actual.status().as_u16()), (name, status), "{error:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_xks_message_has_at_most_511_printable_characters() {
+        let response =
+            ErrorName::Validation.with(format!("é\n{}", "a".repeat(600))).into_response();
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let message = format!("??{}", "a".repeat(509));
+        assert_eq!(
+            serde_json::from_slice::<serde_json::Value>(&body).unwrap(),
+            json!({"errorName": "ValidationException", "errorMessage": message})
+        );
     }
 }

@@ -270,4 +270,18 @@ mod tests {
             assert_eq!(error.map(|error| error.name), expected, "{operation} {field}");
         }
     }
+
+    #[test]
+    fn a_health_check_needs_an_operation_and_a_request_id_but_no_principal() {
+        let route = Route::parse("/a/kms/xks/v1/health").unwrap();
+        for (metadata, is_valid) in [
+            (json!({"kmsOperation": "KmsHealthCheck", "kmsRequestId": "1"}), true),
+            (json!({"kmsOperation": "KmsHealthCheck"}), false),
+            (json!({"kmsRequestId": "1"}), false),
+            (Value::Null, false),
+        ] {
+            let body = json!({"requestMetadata": metadata}).to_string();
+            assert_eq!(route.request(body.as_bytes()).is_ok(), is_valid, "{body}");
+        }
+    }
 }
