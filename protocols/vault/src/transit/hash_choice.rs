@@ -11,7 +11,7 @@ use crate::error::VaultError;
 
 const DEFAULT: &str = "sha2-256";
 
-/// The name of the hash function under each rule.
+/// The hash function that a request names, as Vault reads its fields and as release 0.3 read them.
 pub(super) struct HashChoice {
     pub(super) by_vault: String,
     /// From whichever field is set. Vault too reads the fields this way when it verifies an HMAC.
