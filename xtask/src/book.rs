@@ -39,8 +39,9 @@ pub(crate) fn build() -> Outcome<PathBuf> {
         return Err(Failure(format!("{page} must be listed in {}", contents::INDEX)));
     }
 
-    let source = target_directory()?.join("book-source");
-    let site = target_directory()?.join("book");
+    let target = target_directory()?;
+    let source = target.join("book-source");
+    let site = target.join("book");
     if source.exists() {
         fs::remove_dir_all(&source)?;
     }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::{Bug, SWITCH};
 use crate::build::{DEV_FEATURES, target_directory};
-use crate::shell::{Failure, Outcome, cargo, program, read, root};
+use crate::shell::{Failure, Outcome, cargo, repository_files, root};
 use crate::tools;
 
 /// The arguments that add the server to a `cargo build` command.
@@ -37,8 +37,7 @@ impl SourceCopy {
     /// them.
     pub(super) fn new(bugs: &BTreeMap<String, Bug>) -> Outcome<Self> {
         let folder = tools::cache()?.join("bugs");
-        let files = read(&mut program("git", &["ls-files", "-co", "--exclude-standard"]))?;
-        for file in files.lines().filter(|file| root().join(file).is_file()) {
+        for file in &repository_files()? {
             let bytes = with_bugs(file, bugs)?;
             let to = folder.join(file);
             if !fs::read(&to).is_ok_and(|there| there == bytes) {
