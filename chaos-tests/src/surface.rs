@@ -18,8 +18,8 @@ pub type SurfaceList = BTreeMap<String, BTreeSet<String>>;
 /// other headings are treated as input that callers send.
 const RESPONSE_PREFIX: &str = "answers ";
 
-/// Starts a line that lists options of which a command requires one, separated by `|`. The options
-/// also have lines of their own, which record the promise to callers.
+/// Marks a line such as `one of --a|--b`: the command requires at least one of these options. Each
+/// option also has its own line, so a removed option is detected there.
 const CHOICE_PREFIX: &str = "one of ";
 
 /// Parses a list of headings with indented items. Lines starting with `#` are comments.

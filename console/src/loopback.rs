@@ -22,8 +22,8 @@ const CONNECTIONS_MAX: usize = 128;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Console {
-    /// Serves the console over plain HTTP until the future is dropped. Of the API it serves only
-    /// `downloads`, the public files to which its pages link.
+    /// Serves the console over plain HTTP until the future is dropped. It does not serve the API,
+    /// except for `downloads`: the CA certificates and CRLs that its pages link to.
     pub async fn serve_on_loopback(self, listener: TcpListener, downloads: axum::Router) {
         let router = Self { is_https: false, ..self }
             .router()

@@ -72,8 +72,8 @@ fn documented_tables_match_the_code() {
     let row = |key_use: &KeyUse| {
         let is_valid = |purpose: &&Purpose| {
             Algorithm::ALL.iter().any(|it| {
-                // `purposes` lists only what a caller may choose for a new key. It omits the purpose
-                // of a CA's key, which only creating a CA can set.
+                // `purposes` lists only what a caller may choose for a new key. It omits
+                // `CertificateAuthority`, because such a key is created only together with its CA.
                 let exists =
                     it.purposes().contains(purpose) || **purpose == Purpose::CertificateAuthority;
                 exists && key_use.is_supported_by(*it, **purpose)

@@ -40,8 +40,8 @@ impl Search<'_> {
             objects.extend(classes.map(|class| version.object(*class)));
         }
         if wants(CKO_CERTIFICATE) {
-            // An issuer's certificate has no key's label or id, so all chains must be searched for
-            // it.
+            // An issuer's certificate belongs to no key, so its label or id does not say which chain
+            // contains it. All chains must be searched.
             let issuers_only = is_named && versions.is_empty();
             if issuers_only {
                 versions = self.all()?;
