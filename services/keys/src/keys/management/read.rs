@@ -6,6 +6,7 @@ use model::{Key, KeyVersion, Records, Transition, Usage, view};
 use model_types::{KeyId, KeyName, Time, Version};
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
+    paginate,
 };
 use serde::{Deserialize, Serialize};
 
@@ -119,10 +120,8 @@ impl KeyService {
         let after = version_after(page)?;
         let read = |authz: &AuthorizationContext<'_>| {
             let key = load_key(authz, name)?;
-            let mut versions = view::versions(authz, key.id, after, page.size + 1)?;
-            let more = versions.len() > page.size;
-            versions.truncate(page.size);
-            let next = versions.last().filter(|_| more).map(|last| last.version.to_string());
+            let versions = view::versions(authz, key.id, after, page.size + 1)?;
+            let (versions, next) = paginate(versions, page, |last| last.version.to_string());
             let exposures = view::exposures(authz)?;
             let details = versions.into_iter().map(|version| {
                 let exposed_at = view::exposed_at(authz, &exposures, key.id, &version)?;
