@@ -1,5 +1,6 @@
 //! The checks that decide a run's verdict.
 
+pub mod acme;
 pub mod audit;
 pub mod corruption;
 pub mod coverage;
@@ -37,6 +38,7 @@ pub enum Check {
     #[serde(rename = "P7")]
     PlannedLeaderChange,
     Kmip,
+    Acme,
     Digests,
     Recovery,
     Standby,
@@ -65,6 +67,7 @@ impl Check {
             Self::Audit => ("P6", "Each acknowledged operation has one audit record"),
             Self::PlannedLeaderChange => ("P7", "A planned leader change fails no request"),
             Self::Kmip => ("kmip", "No acknowledged KMIP object is lost or changed"),
+            Self::Acme => ("acme", "Every CRL has all acknowledged revocations"),
             Self::Digests => ("digests", "All replicas hold the same state"),
             Self::Recovery => ("recovery", "Every node serves again after the faults"),
             Self::Standby => ("standby", "A standby loses no more than its reported lag"),

@@ -32,6 +32,7 @@ use self::claims::Claims;
 pub use self::cluster::Cluster;
 pub use self::error::RunError;
 use self::state::{Observations, RunState};
+use crate::checks::acme::Certificates;
 use crate::checks::secrecy::Canaries;
 use crate::checks::{self, Check, CheckResult, Verdict};
 use crate::history::{History, Nanos};
@@ -39,7 +40,7 @@ use crate::report::{Report, RunDetails, Statistics};
 use crate::scenario::Scenario;
 use crate::scenario::schedule::schedule;
 use crate::sync::lock;
-use crate::workload::{KmipLoad, Load, WorkloadTarget};
+use crate::workload::{AcmeLoad, KmipLoad, Load, WorkloadTarget};
 use crate::{program, units};
 
 /// How long the cluster may take to become healthy once no fault is active.
@@ -81,6 +82,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
 
     let started_at = wire::Time::now();
     let kmip_load = cluster.start_kmip_load(*seed)?;
+    let acme_load = AcmeLoad::start(&cluster, *seed);
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
     let run = Arc::new(RunState {
         binary: options.binary.clone(),
@@ -106,6 +108,8 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     run.probes.close();
     run.probes.wait().await;
     run.print("reading every key back");
+    // ACME ends first, because the audit check waits only for the history's last receipt.
+    let certificates = acme_load.finish().await;
     let ((), kmip) = tokio::join!(load.final_reads(&run.cluster), check_kmip(kmip_load));
     monitors.shutdown().await;
     recovery::collect_final_digests(&run).await;
@@ -119,12 +123,12 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     let mut observations = std::mem::take(&mut *run.observations());
     observations.faults.sort_by_key(|fault| fault.started);
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
-    checks.extend([recovery, kmip]);
+    checks.extend([recovery, kmip, check_acme(certificates.as_ref())]);
     if let Some(coverage) = checks.iter_mut().find(|result| result.id == Check::Coverage) {
         coverage.summary = format!("{}; {} through XKS", coverage.summary, load.xks_successes());
     }
-    checks
-        .extend(check_stored_data(&run, &history, &observations, scenario.cluster.serve_on).await);
+    let certificates = certificates.unwrap_or_default();
+    checks.extend(check_stored_data(&run, &history, &certificates, &observations).await);
     if let Some(loss) = scenario.region_loss {
         checks.push(region_loss::check(&run, loss, *seed).await);
     }
@@ -168,6 +172,13 @@ async fn check_kmip(load: Option<KmipLoad>) -> CheckResult {
     }
 }
 
+fn check_acme(certificates: Option<&Certificates>) -> CheckResult {
+    match certificates {
+        Some(certificates) => certificates.check(),
+        None => CheckResult::not_applicable(Check::Acme, "a node's release has no CAs".into()),
+    }
+}
+
 /// Runs the checks that need only what the tool has recorded.
 fn check_records(
     scenario: &Scenario,
@@ -207,8 +218,8 @@ fn check_records(
 async fn check_stored_data(
     run: &RunState,
     history: &History,
+    certificates: &Certificates,
     seen: &Observations,
-    serve_on: wire::ServeOn,
 ) -> [CheckResult; 2] {
     let client = run.cluster.client_with(RECOVERY_TIMEOUT);
     run.print("comparing the audit log with the history");
@@ -218,7 +229,10 @@ async fn check_stored_data(
         run.progress.set_position(done);
     };
     let legacy_terms = seen.legacy_terms.clone();
-    let audit = checks::audit::check(&client, history, serve_on, legacy_terms, show_progress).await;
+    let serve_on = run.cluster.shape.serve_on;
+    let audit =
+        checks::audit::check(&client, history, certificates, serve_on, legacy_terms, show_progress)
+            .await;
     run.print("searching the nodes' files for plaintext keys");
     run.cluster.finish_arbiter_search();
     let mut paths = vec![run.cluster.folder.path()];

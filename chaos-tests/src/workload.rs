@@ -3,6 +3,7 @@
 //! An individual [`Caller`] can record into the same history as a background [`Load`].
 
 mod acknowledged;
+mod acme;
 mod aws;
 mod caller;
 mod command;
@@ -28,6 +29,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 pub use self::acknowledged::{AcknowledgedData, Value};
+pub use self::acme::AcmeLoad;
 pub use self::caller::{Caller, WorkloadTarget};
 pub use self::kmip::KmipLoad;
 use self::mixed::MixedWorkload;

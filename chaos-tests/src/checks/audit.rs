@@ -16,6 +16,7 @@ use client::Client;
 use wire::ServeOn;
 
 use self::comparison::LogComparison;
+use super::acme::Certificates;
 use super::{Check, CheckResult, Violation};
 use crate::history::{Action, History, Operation, Outcome};
 use crate::units::count;
@@ -26,12 +27,15 @@ use crate::units::count;
 pub async fn check(
     client: &Client,
     history: &History,
+    certificates: &Certificates,
     serve_on: ServeOn,
     legacy_terms: BTreeSet<u64>,
     progress: impl Fn(u64, u64),
 ) -> CheckResult {
     let mut comparison = LogComparison::new(history);
     comparison.legacy_terms = legacy_terms;
+    comparison.unrecorded_serials =
+        certificates.issued.iter().map(|certificate| &*certificate.serial).collect();
     let last_receipt = history.0.iter().filter_map(|operation| operation.receipt).max();
     match download::each_record(client, last_receipt, |leaf| comparison.push(leaf), progress).await
     {

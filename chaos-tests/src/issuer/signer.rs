@@ -89,7 +89,12 @@ impl Signer {
 
     /// Signs a JWT with this key's algorithm, ignoring the `alg` in `header`.
     pub fn sign(&self, header: &Value, claims: &Value) -> String {
-        let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
+        self.sign_text(header, &claims.to_string())
+    }
+
+    /// Like [`Signer::sign`], for a payload that need not be JSON.
+    pub fn sign_text(&self, header: &Value, payload: &str) -> String {
+        let signed = format!("{}.{}", encoded(header.to_string()), encoded(payload));
         let message = signed.as_bytes();
         let random = SystemRandom::new();
         let signature = match &self.key {

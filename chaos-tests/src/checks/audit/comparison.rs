@@ -27,6 +27,8 @@ pub(super) struct LogComparison<'a> {
     /// The terms whose leader ran release 0.3 or earlier, which does not relate a retry to a failed
     /// attempt.
     pub(super) legacy_terms: BTreeSet<u64>,
+    /// The serial numbers of the received certificates whose record has not been found yet.
+    pub(super) unrecorded_serials: BTreeSet<&'a str>,
     /// Records whose response, according to a later record, never reached the client.
     undelivered: BTreeSet<u64>,
     /// The history's changes, by key name and audit action.
@@ -85,6 +87,11 @@ impl<'a> LogComparison<'a> {
             }
         } else if leaf.stamp.outcome == RecordOutcome::Done {
             self.revocations.apply(index, leaf);
+            if leaf.action == "issue_certificate"
+                && let Some(serial) = leaf.detail("serial")
+            {
+                self.unrecorded_serials.remove(serial);
+            }
             if leaf.who != AuditActor::Cluster
                 && let Some(key) = leaf.keys.first()
                 && let Some(actions) = self.changes.get_mut(key.name.as_str())
@@ -101,6 +108,9 @@ impl<'a> LogComparison<'a> {
         for (index, operation) in &self.receipts[self.receipts_compared..] {
             let message = format!("The audit log ends before record {index}.");
             self.violations.push(violation(message, &[operation]));
+        }
+        for serial in &self.unrecorded_serials {
+            self.violations.push(format!("The certificate {serial} has no audit record.").into());
         }
         self.check_effective_records();
         self.check_change_counts();

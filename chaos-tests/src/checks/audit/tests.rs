@@ -71,6 +71,26 @@ fn every_kind_of_mismatch_is_detected() {
 }
 
 #[test]
+fn a_certificate_needs_the_record_of_its_issuance() {
+    let (operation, first) = success((0, &Encrypt));
+    let history = History(vec![operation]);
+    for (action, serial, expected) in [
+        ("issue_certificate", "01", Verdict::Passed),
+        ("issue_certificate", "02", Verdict::Violation),
+        ("revoke_issued", "01", Verdict::Violation),
+    ] {
+        let details = vec![("serial".into(), serial.into())];
+        let mut record = Leaf { action: action.into(), details, ..Leaf::default() };
+        record.stamp.outcome = RecordOutcome::Done;
+        let mut comparison = LogComparison::new(&history);
+        comparison.unrecorded_serials.insert("01");
+        comparison.push(&first);
+        comparison.push(&record);
+        assert_eq!(comparison.finish().verdict, expected, "{action} {serial}");
+    }
+}
+
+#[test]
 fn a_retry_takes_effect_once() {
     assert_finds("", &[Encrypt, Encrypt], |history, log| {
         history.remove(0);
