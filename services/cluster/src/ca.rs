@@ -9,10 +9,10 @@ mod names;
 mod rotation;
 
 pub(crate) use authority::{CaError, generate_ca};
-#[cfg(test)]
-pub(crate) use certificates::names_in;
 pub(crate) use certificates::validity_period;
 pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
+#[cfg(test)]
+pub(crate) use certificates::{is_valid_at, names_in};
 pub use client_certificates::SignedClientCertificate;
 pub(crate) use name_validation::NameValidator;
 pub use name_validation::{ApiProbe, CertificateNaming};

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crypto::SecretBytes;
 use hsm::Slot;
 use model::{Authority, CreateKey, KekEpoch, KeyTraits};
-use model_types::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Time, Version};
+use model_types::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Span, Time, Version};
 use pipeline::{EntropyError, Environment};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -27,6 +27,9 @@ const KEY_NAME: &str = "authority";
 const COMMON_NAME: &str = "Strongroom cluster CA";
 
 const DAY: Duration = Duration::from_hours(24);
+
+/// How long before its issuance a certificate becomes valid, to tolerate clock skew.
+pub(super) const BACKDATING: Span = Span::from_hours(1);
 
 const CA_VALIDITY_DAYS: u32 = 3652;
 
@@ -184,10 +187,9 @@ fn issuer(
     Issuer::from_ca_cert_pem(authority_pem, pair)
 }
 
-/// Returns a validity period, backdated by one hour to tolerate clock skew.
 fn validity<T: From<SystemTime>>(now: Time, days: u32) -> (T, T) {
     let now = UNIX_EPOCH + Duration::from_millis(now.0);
-    ((now - DAY / 24).into(), (now + DAY * days).into())
+    ((now - Duration::from_millis(BACKDATING.0)).into(), (now + DAY * days).into())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 
 use rcgen::PublicKeyData;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How often to check whether the certificate needs renewal, for example after a CA rotation.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const STALE_CERTIFICATE_DELAY: Duration = Duration::from_mins(10);
+/// Longer than a leader with a wrong clock needs to hand over.
+const FUTURE_CERTIFICATE_DELAY: Duration = Duration::from_mins(1);
 /// The maximum backoff between certificate requests while the leader omits a requested host name.
 const MAX_MISSING_NAME_DELAY: Duration = Duration::from_hours(1);
 
@@ -99,7 +102,7 @@ impl CertificateManager {
     /// ready until a certificate from the cluster CA is installed.
     pub(crate) async fn renew(self, options: CertificateOptions) {
         let mut issued = options.current_pem;
-        let mut due = issued.as_deref().and_then(renewal_at).unwrap_or(0);
+        let mut usable = issued.as_deref().and_then(usable_period).unwrap_or_default();
         // If the certificate lacks host names, retry with exponential backoff, or immediately when
         // the allowed names change.
         let mut allowed = None;
@@ -112,8 +115,12 @@ impl CertificateManager {
             let allowed_now = self.allowed();
             let may_get_more =
                 has_missing_names && (allowed != allowed_now || retry_at <= Instant::now());
-            if time < due && !may_get_more && !self.has_outdated_issuer(issued.as_deref()) {
-                tokio::time::sleep(POLL_INTERVAL.min(Duration::from_secs(due - time))).await;
+            // A certificate that is not valid yet was issued while a clock was ahead.
+            if usable.contains(&time)
+                && !may_get_more
+                && !self.has_outdated_issuer(issued.as_deref())
+            {
+                tokio::time::sleep(POLL_INTERVAL.min(Duration::from_secs(usable.end - time))).await;
                 continue;
             }
             match self.request(&self.name_validator.naming.configured).await {
@@ -124,9 +131,10 @@ impl CertificateManager {
                         MAX_MISSING_NAME_DELAY.min(pause * 2),
                     );
                     self.warn_of_missing_names(&fresh.chain_pem);
-                    due = renewal_at(&fresh.chain_pem).unwrap_or(0);
+                    usable = usable_period(&fresh.chain_pem).unwrap_or_default();
                     issued = Some(fresh.chain_pem.clone());
-                    if due <= self.handles.local.now().0 / 1000 {
+                    let time = self.handles.local.now().0 / 1000;
+                    if usable.end <= time {
                         tracing::error!(
                             "the newly issued certificate is already due for renewal: check the \
                              clocks"
@@ -135,6 +143,12 @@ impl CertificateManager {
                     }
                     self.issued.send_replace(Some(Arc::new(fresh)));
                     tracing::info!("a new API certificate was issued");
+                    if time < usable.start {
+                        tracing::error!(
+                            "the newly issued certificate is not valid yet: check the clocks"
+                        );
+                        tokio::time::sleep(FUTURE_CERTIFICATE_DELAY).await;
+                    }
                     // Give the local state time to catch up. If it has not seen a CA rotation yet,
                     // the new certificate would appear to have the wrong issuer.
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -214,9 +228,17 @@ impl CertificateManager {
         // Confirm leadership first. A deposed leader with stale state could otherwise sign for a
         // removed node.
         self.handles.replica.barrier(Instant::now() + RETRY_DELAY).await?;
+        // Clients would reject a certificate from a leader whose clock is far ahead. The cluster
+        // time catches up only if a majority of the voters have a similar time.
+        let now = self.handles.local.now();
+        if now > self.handles.local.read(|view| view::now(view))?.plus(authority::BACKDATING) {
+            return Err(Error::WrongState(
+                "the leader's clock is ahead of the cluster time".into(),
+            ));
+        }
         let names = self.name_validator.names_for(node, requested).await?;
         let (authority_pem, key) = self.unwrap_authority().await?;
-        authority::issue(&authority_pem, &key, &names, spki, self.handles.local.now())
+        authority::issue(&authority_pem, &key, &names, spki, now)
             .map_err(|error| Error::Internal(error.to_string()))
     }
 
@@ -253,15 +275,15 @@ pub(crate) fn names_in(chain_pem: &str) -> Option<Vec<String>> {
     Some(names.value.general_names.iter().filter_map(host).collect())
 }
 
-/// Returns the Unix time, in seconds, at which two thirds of the leaf certificate's lifetime have
-/// passed.
-fn renewal_at(chain_pem: &str) -> Option<u64> {
+/// Returns the period in which the leaf certificate needs no renewal, in Unix seconds: the first two
+/// thirds of its lifetime.
+fn usable_period(chain_pem: &str) -> Option<Range<u64>> {
     let (from, to) = validity_period(chain_pem)?;
-    Some(from + (to - from) / 3 * 2)
+    Some(from..from + (to - from) / 3 * 2)
 }
 
 /// Returns whether the leaf certificate is valid at `now`, even if it is due for renewal.
-fn is_valid_at(chain_pem: &str, now: Time) -> bool {
+pub(crate) fn is_valid_at(chain_pem: &str, now: Time) -> bool {
     validity_period(chain_pem).is_some_and(|(from, to)| (from..to).contains(&(now.0 / 1000)))
 }
 
@@ -290,7 +312,7 @@ mod tests {
         let spki = key.subject_public_key_info();
         let chain =
             authority::issue(&ca.certificate_pem, &ca.key, &["n1".into()], &spki, now).unwrap();
-        let days = (renewal_at(&chain).unwrap() - now.0 / 1000) / (24 * 3600);
+        let days = (usable_period(&chain).unwrap().end - now.0 / 1000) / (24 * 3600);
         assert!((18..=20).contains(&days), "{days} days of 30");
         let later = |days: u64| now.plus(Span::from_hours(24 * days));
         assert!(
@@ -298,7 +320,7 @@ mod tests {
                 && is_valid_at(&chain, later(29))
                 && !is_valid_at(&chain, later(31))
         );
-        assert_eq!(renewal_at("nonsense"), None);
+        assert_eq!(usable_period("nonsense"), None);
         assert!(!is_valid_at("nonsense", now));
     }
 }

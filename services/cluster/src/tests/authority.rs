@@ -1,6 +1,12 @@
 //! Tests of certificate issuance and CA rotation.
 
+use std::sync::atomic::Ordering;
+
+use rcgen::PublicKeyData;
+
 use super::*;
+
+const MONTH: u64 = 30 * 86_400_000;
 
 impl TestCluster {
     async fn trusted(&self) -> Vec<String> {
@@ -34,6 +40,36 @@ async fn a_node_is_ready_once_callers_can_verify_it() {
     );
     node.certificates.mark_installed();
     assert!(node.condition.is_ready());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_clock_is_ahead_of_the_others_signs_no_certificate() {
+    let cluster = TestCluster::three_nodes().await;
+    let leader = cluster.leader();
+    let spki = rcgen::KeyPair::generate().unwrap().subject_public_key_info();
+    let sign = async || leader.certificates.sign(leader.node_id(), &spki, &[]).await;
+    sign().await.unwrap();
+    leader.clock.0.store(MONTH, Ordering::Relaxed);
+    // The leader may have handed over already.
+    let result = sign().await;
+    assert!(matches!(result, Err(Error::WrongState(_) | Error::NotLeader { .. })), "{result:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_certificate_from_the_future_is_replaced_once_the_clock_is_corrected() {
+    let cluster = TestCluster::single_node().await;
+    let node = cluster.leader();
+    for offset in [0, MONTH, 0] {
+        node.clock.0.store(offset, Ordering::Relaxed);
+        let is_valid = |_: &TestCluster| {
+            let issued = node.certificates.issued().borrow().clone();
+            let now = node.handles.local.now();
+            issued.is_some_and(|issued| ca::is_valid_at(&issued.chain_pem, now))
+        };
+        cluster.wait_until("the certificate is valid", is_valid).await;
+    }
     cluster.stop().await;
 }
 
