@@ -374,16 +374,19 @@ impl<N: Node> Dispatcher<N> {
             let was_partitioned = body.kind() == RequestKind::CryptoOperation
                 && watch.borrow().is_none()
                 && started_at.elapsed() > self.options.leader_wait;
-            if was_partitioned
-                || matches!(failure, AttemptError::NotLeader { .. } | AttemptError::NotSent)
-            {
-                // An attempt on a partitioned leader can take long to fail. Deduct that time from
-                // the total that this request may spend waiting for a leader.
+            // An attempt on a partitioned leader can take long to fail. Deduct that time from the
+            // total that this request may spend waiting for a leader.
+            if was_partitioned || failure == AttemptError::NotSent {
                 retry.record_wait(started_at.elapsed());
+            } else if let (AttemptError::NotLeader { .. }, Some(node)) = (failure, target) {
+                retry.record_rejection(node, started_at.elapsed(), self.options.leader_wait / 2);
             }
             target = match retry.next(target, failure, Instant::now() >= request.deadline) {
                 RetryStep::Try(node) => Some(node),
                 RetryStep::Fail(error) => return Err(error.into()),
+                RetryStep::AwaitSuccessor(former, wait) => {
+                    await_successor(&mut watch, former, wait).await
+                }
                 RetryStep::Wait(wait) => {
                     let _stage = stages::enter(Stage::LeaderWait);
                     let started_at = Instant::now();
@@ -529,6 +532,17 @@ fn classify(response: Result<ErasedResponse, Error>) -> AttemptOutcome {
         Err(Error::OutcomeUnknown) => AttemptOutcome::Retry(AttemptError::Unknown),
         response => AttemptOutcome::Completed(response.map_err(GatewayError::Service)),
     }
+}
+
+/// Returns the leader as soon as it is another node than `former`, or `None` after `limit`.
+async fn await_successor(
+    watch: &mut watch::Receiver<Option<(u64, NodeId)>>,
+    former: NodeId,
+    limit: Duration,
+) -> Option<NodeId> {
+    let _stage = stages::enter(Stage::LeaderWait);
+    let changed = watch.wait_for(|leader| leader.is_some_and(|(_, node)| node != former));
+    timeout(limit, changed).await.ok()?.ok()?.map(|(_, node)| node)
 }
 
 fn leader(watch: &mut watch::Receiver<Option<(u64, NodeId)>>) -> Option<NodeId> {

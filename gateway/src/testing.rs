@@ -447,7 +447,7 @@ mock_requests! {
     Once: TransferLeader = |node, context| ready(act(node, context));
     RevokeOwnToken: RevokeToken = |node, context| ready(revoke_own_token(node, context));
     MakeSecret: CreateToken = |node, context| ready(make_secret(node, context));
-    CutOff: ShowKey = |_node, _context| cut_off();
+    CutOff: ShowKey = |node, _context| cut_off(node);
     Panics: DisableKey = |node, context| async { panicked(node, context) };
     UnknownToLeader: MakeSnapshot = |node, context| ready(act(node, context));
 }
@@ -557,8 +557,11 @@ fn repeated(node: &MockNode, context: &RequestContext, error: Error) -> Result<N
     if executed.len() == 1 { Ok(node.id) } else { Err(error) }
 }
 
-/// Simulates a leader without a quorum, which fails with `NotLeader` after a delay.
-async fn cut_off() -> Result<NodeId, Error> {
+/// Simulates node 1 as a leader without a quorum, which fails with `NotLeader` after a delay.
+async fn cut_off(node: &MockNode) -> Result<NodeId, Error> {
+    if node.id != NodeId(1) {
+        return Ok(node.id);
+    }
     tokio::time::sleep(LEADER_WAIT).await;
     Err(Error::NotLeader { leader: None })
 }

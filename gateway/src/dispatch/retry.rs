@@ -13,6 +13,8 @@ pub(crate) struct LeaderRetry {
     kind: RequestKind,
     /// The remaining time that the request may spend waiting for a leader.
     wait_budget: Duration,
+    /// The node that took longest to reject an attempt, and how long to wait for its successor.
+    slow_rejection: Option<(NodeId, Duration)>,
     /// An earlier attempt got no response and may have taken effect.
     is_outcome_unknown: bool,
     /// How many more times to retry without delay when a node replies that another node is the
@@ -25,6 +27,8 @@ pub(crate) enum RetryStep {
     Try(NodeId),
     /// Wait for this duration, or until the leader changes.
     Wait(Duration),
+    /// Wait for at most this duration until another node than this one leads.
+    AwaitSuccessor(NodeId, Duration),
     Fail(Error),
 }
 
@@ -38,7 +42,13 @@ impl LeaderRetry {
     pub(crate) fn new(kind: RequestKind, dry_run: bool, wait_budget: Duration) -> Self {
         // A dry run changes nothing, so it can be retried like a read.
         let kind = if dry_run { RequestKind::Read } else { kind };
-        Self { kind, wait_budget, is_outcome_unknown: false, hints_left: HINTS_MAX }
+        Self {
+            kind,
+            wait_budget,
+            slow_rejection: None,
+            is_outcome_unknown: false,
+            hints_left: HINTS_MAX,
+        }
     }
 
     /// Decides the next step after the attempt on node `tried` has failed.
@@ -64,7 +74,10 @@ impl LeaderRetry {
                 self.hints_left -= 1;
                 RetryStep::Try(leader)
             }
-            _ if self.wait_budget.is_zero() => self.fail(),
+            _ if self.wait_budget.is_zero() => match self.slow_rejection.take() {
+                Some((node, wait)) => RetryStep::AwaitSuccessor(node, wait),
+                None => self.fail(),
+            },
             AttemptError::NoLeader => RetryStep::Wait(self.wait_budget),
             AttemptError::NotLeader { .. } | AttemptError::NotSent | AttemptError::Unknown => {
                 self.hints_left = HINTS_MAX;
@@ -75,6 +88,17 @@ impl LeaderRetry {
 
     pub(crate) fn record_wait(&mut self, time: Duration) {
         self.wait_budget = self.wait_budget.saturating_sub(time);
+    }
+
+    /// Like [`Self::record_wait`], for an attempt that `node` rejected because it no longer leads. A
+    /// busy leader may work on a request for long and then hand over, so up to `refund_max` of that
+    /// time can still be spent waiting for its successor.
+    pub(crate) fn record_rejection(&mut self, node: NodeId, time: Duration, refund_max: Duration) {
+        self.record_wait(time);
+        let wait = time.min(refund_max);
+        if self.slow_rejection.is_none_or(|(_, longest)| wait > longest) {
+            self.slow_rejection = Some((node, wait));
+        }
     }
 
     /// Whether an attempt that got no response may have changed the state.

@@ -137,6 +137,18 @@ async fn a_partitioned_leader_counts_against_the_wait_budget() {
     assert!(started_at.elapsed() < LEADER_WAIT * 2, "{:?}", started_at.elapsed());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_slow_rejection_leaves_time_for_a_leadership_transfer() {
+    for node in [1, 2, 3] {
+        let cluster = MockCluster::new(Some(1));
+        let (result, ()) = tokio::join!(send(&cluster, node, &CutOff {}), async {
+            tokio::time::sleep(LEADER_WAIT * 5 / 4).await;
+            cluster.set_leader(3);
+        });
+        assert_eq!(result, Ok(NodeId(3)), "through node {node}");
+    }
+}
+
 #[tokio::test]
 async fn redirect_routing_returns_the_leaders_address() {
     let cluster = MockCluster::new(Some(2));
