@@ -77,7 +77,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
         "ActivityQuery" => one_of("principals", "node"),
         "Attribute" => one_of("value", "binary"),
         "ResumeCredentials" => {
-            let selects_nothing = json!({"properties": {"namespace": {"type": "null"}, "all": {"const": false}, "ids": {"maxItems": 0}}});
+            let selects_nothing = json!({"properties": {"namespace": {"not": {"type": "string"}}, "all": {"const": false}, "ids": {"maxItems": 0}}});
             json!({"minProperties": 1, "maxProperties": 1, "not": selects_nothing})
         }
         "Wrap" => one_of("key_material", "key"),
