@@ -225,7 +225,7 @@ def test_vaults_routes():
     assert is_revoked(ca["name"], certificate)
     assert x509.load_der_x509_crl(vault("GET crl", token=None).content) == fetch_list(ca["name"])
     assert x509.load_der_x509_certificate(vault("GET ca", token=None).content) == load(ca["certificate"])
-    assert vault("GET ca/pem", token=None).text == ca["certificate"]
+    assert vault("GET ca/pem", token=None).text == ca["certificate"].rstrip()
     denied = send(
         f"POST /v1/{ca['name']}/sign/web", {"csr": csr, "alt_names": "bank.example"}, address=os.environ["VAULT_ADDR"]
     )

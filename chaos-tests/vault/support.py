@@ -37,7 +37,7 @@ class Api:
         return cls(*(os.environ[f"VAULT_{name}"] for name in ["ADDR", "TOKEN", "CACERT"]))
 
     def send(self, method, path, body=None, headers=None):
-        """Returns the status and the JSON body. A body of bytes is sent as it is."""
+        """Returns the status, and the JSON body or a file's type and content. A body of bytes is sent as it is."""
         response = self.session.request(
             method,
             f"{self.address}/v1/{path}",
@@ -45,6 +45,9 @@ class Api:
             headers={"X-Vault-Token": self.token, **(headers or {})},
             timeout=60,
         )
+        media_type = response.headers.get("Content-Type", "")
+        if response.content and "json" not in media_type:
+            return response.status_code, {"type": media_type, "content": response.content}
         return response.status_code, response.json() if response.content else None
 
     def ok(self, method, path, body=None):

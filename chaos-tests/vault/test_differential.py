@@ -4,6 +4,7 @@ The statuses and the shapes of the bodies must agree, and so must every value th
 request that is known to differ names its topic in the manual's table of differences.
 """
 
+import base64
 import hashlib
 import json
 import os
@@ -11,7 +12,8 @@ import re
 from urllib.parse import urlencode
 
 import pytest
-from cryptography.hazmat.primitives import serialization
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from support import DOCS, ECDSA, MANUAL, SYMMETRIC, b64, permit_export, pkcs8, strongroom
@@ -25,6 +27,7 @@ EQUAL |= {"latest_version", "auto_rotate_period", "convergent_encryption_version
 EQUAL |= {f"min_{use}_version" for use in ["available", "decryption", "encryption"]}
 # The manual's "responses": fields that only Vault has.
 ONLY_IN_VAULT = {"backup_info", "restore_info", "hybrid_public_key", "last_renewal", "last_renewal_time"}
+ONLY_IN_VAULT |= {"authority_key_id"}
 
 
 def shape(value, field=None):
@@ -633,10 +636,115 @@ def test_tokens_and_status(both):
     send("sys/internal/ui/mounts/nowhere", method="GET")
 
 
+@pytest.fixture(scope="module")
+def authorities(vault):
+    """Gives both systems the intermediate CA `pki` with the role `web`."""
+    for mount in ["root", "pki"]:
+        vault.ok("PUT", f"sys/mounts/{mount}", {"type": "pki"})
+    key = {"key_type": "ec"}
+    vault.ok("PUT", "root/root/generate/internal", {"common_name": "Root", "ttl": "720h", **key})
+    request = vault.ok("PUT", "pki/intermediate/generate/internal", {"common_name": "Issuer", **key})
+    signed = vault.ok("PUT", "root/root/sign-intermediate", {"csr": request["csr"], "ttl": "480h"})
+    vault.ok("PUT", "pki/intermediate/set-signed", {"certificate": "\n".join(signed["ca_chain"])})
+    names = {"allowed_domains": "shop.example", "allow_subdomains": True, "allowed_uri_sans": "spiffe://shop/*"}
+    vault.ok("PUT", "pki/roles/web", {"max_ttl": "24h", "ttl": "24h", "require_cn": False, **names, **key})
+
+    strongroom("ca", "create", "root", "--subject", "CN=Root")
+    strongroom("ca", "create", "pki", "--subject", "CN=Issuer", "--parent", "root")
+    caller = json.loads(strongroom("whoami", "-o", "json"))["principal"]
+    names = ["--dns-name", "*.shop.example", "--ip-range", "10.0.0.0/8", "--uri", "spiffe://shop/*"]
+    strongroom("ca", "profile", "put", "pki", "web", "--requester", caller, "--max-ttl", "24h", *names)
+
+
+def layout(value, field=None):
+    """Like `shape`, but keeps the labels and the line breaks around PEM blocks."""
+    if isinstance(value, dict):
+        return {key: layout(item, key) for key, item in value.items() if key not in ONLY_IN_VAULT}
+    if field == "ca_chain" and isinstance(value, list):
+        return [layout(item) for item in value]
+    text = value.decode("latin-1") if isinstance(value, bytes) else value
+    if isinstance(text, str) and text.startswith("-----BEGIN"):
+        return re.sub(r"(?m)^[A-Za-z0-9+/=]+\n", "", text)
+    return shape(value, field)
+
+
+def certified(reply):
+    """The layout of a response, with the names and the lifetime of its certificate."""
+    text = reply.get("data", {}).get("certificate")
+    if not text:
+        return layout(reply)
+    is_pem = text.startswith("-----")
+    leaf = (
+        x509.load_pem_x509_certificate(text.encode())
+        if is_pem
+        else x509.load_der_x509_certificate(base64.b64decode(text))
+    )
+    names = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    hours = round((leaf.not_valid_after_utc - leaf.not_valid_before_utc).total_seconds() / 3600)
+    return layout(reply), leaf.subject, {str(name.value) for name in names}, hours
+
+
+def certificate_request(name):
+    subject = x509.Name.from_rfc4514_string(f"CN={name}")
+    key = ec.generate_private_key(ec.SECP256R1())
+    request = x509.CertificateSigningRequestBuilder().subject_name(subject).sign(key, hashes.SHA256())
+    return request.public_bytes(serialization.Encoding.PEM).decode()
+
+
+@pytest.mark.usefixtures("authorities")
+def test_issuing_certificates(both):
+    def send(path, differs=None, **body):
+        return both.send("PUT", f"pki/{path}", body, differs, view=certified)
+
+    name = "www.shop.example"
+    csr = certificate_request(name)
+    for options in [
+        {},
+        {"ttl": "2h"},
+        {"ttl": "48h"},
+        {"ttl": "soon"},
+        *({"format": form} for form in ["pem", "der", "pem_bundle", "jks"]),
+        {"exclude_cn_from_sans": False},
+    ]:
+        send("issue/web", common_name=name, **options)
+        send("sign/web", csr=csr, **options)
+    for form in ["der", "pem", "pkcs8"]:
+        send("issue/web", common_name=name, private_key_format=form)
+    send("issue/web", common_name=name, private_key_format="jks", differs="certificates")
+    send("sign/web", common_name=name, csr=csr, differs="certificates")
+    for names in [
+        {"alt_names": "a.shop.example, b.shop.example"},
+        {"ip_sans": "10.0.0.1"},
+        {"uri_sans": "spiffe://shop/a"},
+    ]:
+        send("issue/web", common_name=name, **names)
+        send("sign/web", csr=csr, differs="certificates", **names)
+    for names in [{"common_name": "bank.example"}, {"alt_names": "bank.example"}, {"uri_sans": "spiffe://bank/a"}]:
+        send("issue/web", differs="certificates", **{"common_name": name, **names})
+    send("issue/web", common_name=name, alt_names="a.shop.example", exclude_cn_from_sans=True, differs="certificates")
+    send("issue/absent", common_name=name)
+    send("sign/web", csr=certificate_request("bank.example"), differs="certificates")
+    send("sign/web", csr="nonsense")
+    send("sign/web")
+
+
+@pytest.mark.usefixtures("authorities")
+def test_revoking_certificates_and_reading_the_ca(both):
+    for field in ["serial_number", "certificate"]:
+        issued = both.send("PUT", "pki/issue/web", {"common_name": "www.shop.example"}, view=status_only)
+        body = {field: tuple(reply["data"][field] for reply in issued)}
+        for _ in range(2):
+            both.send("PUT", "pki/revoke", body)
+    for body in [{}, {"serial_number": "00:01"}, {"certificate": "nonsense"}]:
+        both.send("PUT", "pki/revoke", body)
+    for path in ["ca", "ca/pem", "ca_chain", "cert/ca", "cert/ca_chain", "crl", "crl/pem", "cert/crl"]:
+        both.send("GET", f"pki/{path}", headers={"X-Vault-Token": ""}, view=layout)
+
+
 def test_every_route_and_field_was_compared(systems):
     """Reads the server's table of routes. It must be the last test."""
     source = (DOCS.parent / "protocols/vault/src/routes.rs").read_text()
-    mounts = {"SYS": "sys", "AUTH": "auth", "TRANSIT": "transit", "KV": "secret"}
+    mounts = {"SYS": "sys", "AUTH": "auth", "TRANSIT": "transit", "KV": "secret", "PKI": "pki"}
     methods = {"Read": {"GET"}, "List": {"LIST"}, "Write": {"PUT", "POST"}, "Delete": {"DELETE"}}
     missing, count = {}, 0
     for table, rows in re.findall(r"(?s)const (\w+): &\[Route\] = routes! \{(.*?)\};", source):

@@ -101,11 +101,8 @@ fn render(
     };
     let issuers: Vec<_> = split_chain(&issued.chain).map(|pem| encode(pem).to_string()).collect();
     let certificate = if format == Format::PemBundle {
-        // Vault leaves the root out of a bundle.
-        let intermediates = split_chain(&issued.chain).take(issuers.len().saturating_sub(1));
-        let parts =
-            private.as_deref().map(String::as_str).into_iter().chain([&*issued.certificate]);
-        encode(&Zeroizing::new(parts.chain(intermediates).collect::<Vec<_>>().concat()))
+        let key = private.as_deref().map_or("", String::as_str);
+        encode(&Zeroizing::new([key, &issued.certificate, &issued.chain].concat()))
     } else {
         encode(&issued.certificate)
     };
@@ -146,29 +143,31 @@ pub(crate) async fn read_ca(call: &Call<'_>) -> HandlerResult {
     let der = call.gateway.dispatcher().ca_chain(&call.request, &ca(call)?, None).await?;
     let chain = Chain::parse_der(&der).map_err(internal)?.pem();
     let own = split_chain(&chain).next().unwrap_or_default();
+    // As in Vault, PEM has no final line break.
+    let own = own.trim_end();
+    let chain = chain.trim_end();
     Ok(match call.matched.route.pattern {
         "ca" => Reply::file("application/pkix-cert", Chain::parse_pem(own).map_err(internal)?.der),
         "ca/pem" => Reply::file("application/pem-certificate-chain", own.to_owned()),
-        "ca_chain" => Reply::file("application/pem-certificate-chain", chain),
-        "cert/ca" => as_certificate(own),
-        _ => Reply::data(
-            json!({"certificate": chain.trim_end(), "ca_chain": chain.trim_end(), "revocation_time": 0}),
-        ),
+        "ca_chain" => Reply::file("application/pkix-cert", chain.to_owned()),
+        "cert/ca" => Reply::data(as_certificate(own)),
+        _ => Reply::data(as_certificate(chain).with("ca_chain", chain)),
     })
 }
 
 pub(crate) async fn read_crl(call: &Call<'_>) -> HandlerResult {
     let der = call.gateway.dispatcher().revocation_list(&call.request, &ca(call)?, None).await?;
+    let pem = || x509::revocation_list_pem(&der).trim_end().to_owned();
     Ok(match call.matched.route.pattern {
         "crl" => Reply::file("application/pkix-crl", Bytes::from_owner(der)),
-        "crl/pem" => Reply::file("application/x-pem-file", x509::revocation_list_pem(&der)),
-        _ => as_certificate(&x509::revocation_list_pem(&der)),
+        "crl/pem" => Reply::file("application/x-pem-file", pem()),
+        _ => Reply::data(as_certificate(&pem())),
     })
 }
 
 /// Vault's routes below `cert/` return their PEM in the field `certificate`, even if it is a CRL.
-fn as_certificate(pem: &str) -> Reply {
-    Reply::data(json!({"certificate": pem.trim_end(), "revocation_time": 0}))
+fn as_certificate(pem: &str) -> Object {
+    json!({"certificate": pem, "revocation_time": 0, "revocation_time_rfc3339": ""}).into()
 }
 
 fn ca(call: &Call<'_>) -> Result<Name, VaultError> {
@@ -199,7 +198,7 @@ mod tests {
             serial: "0a1b2c".into(),
             not_after: values::Time(5_999),
         };
-        let bundle = format!("{key}{leaf}{issuer}");
+        let bundle = format!("{key}{leaf}{issuer}{root}");
         for (format, texts) in [
             (Format::Pem, [&*leaf, &*issuer, &*root, &*key]),
             (Format::Der, ["leaf", "issuer", "root", "key"]),
