@@ -26,7 +26,7 @@ test("an officer edits the schedule and the labels, and a concurrent edit surviv
   await follow(page, "Edit");
   await see(page, "Edit cards");
   await api("PATCH /v1/keys/cards", { description: "theirs", labels: { tier: "gold" } });
-  await submitMistake(page, "Save", { "Rotation period": "soon", "Rotate early": "3d", Labels: "team=payments" }, "not a duration");
+  await submitMistake(page, "Save", { "Rotation period": "soon", Jitter: "3d", Labels: "team=payments" }, "not a duration");
   await submitMistake(page, "Save", { "Rotation period": "90d" }, "tier=gold");
   assert.equal((await api("GET /v1/keys/cards")).labels.team, "shop");
   await press(page, "Save");
@@ -154,6 +154,34 @@ test("every form needs the session's CSRF token and the user's own permission", 
   }
 });
 
+test("a user with all roles creates a CA, issues a certificate and revokes it", async (t) => {
+  const page = await newPage(browser, t);
+  await signIn(page, undefined, `${consoleUrl}cas`);
+  await follow(page, "Create a CA");
+  await submitMistake(page, "Create the CA", { Name: "shop", Subject: "Shop" }, "Request id");
+  await submit(page, "Create the CA", { Subject: "CN=Shop" });
+  await follow(page, "Add a profile");
+  const { principal } = await api("GET /v1/auth/self");
+  await submit(page, "Save the profile", { Name: "web", Principals: principal, "Host names": "*.lab.example" });
+  await follow(page, "web");
+  await submit(page, "Save the profile", { "Host names": "*.lab.example\n*.shop.example" });
+  const { dns_names, requesters, usages } = await api("GET /v1/cas/shop/profiles/web");
+  assert.deepEqual([dns_names.length, requesters, usages], [2, [principal], ["server"]]);
+
+  await api("POST /v1/keys", { name: "tls", algorithm: "ecdsa-p256" });
+  const request = async (name) => ({ "Certificate request": (await api("POST /v1/keys/tls/csr", { subject: `CN=${name}` })).csr.trim() });
+  await follow(page, "Issue a certificate");
+  await submitMistake(page, "Issue the certificate", await request("bank.example"), "bank.example");
+  await submit(page, "Issue the certificate", await request("www.shop.example"));
+  const certificate = await page.locator("#secret").textContent();
+  await follow(page, "Done");
+  await see(page, "www.shop.example");
+  await follow(page, "Revoke a certificate");
+  await submit(page, "Revoke the certificate", { "The certificate in PEM": certificate });
+  await see(page, "None, apart from those that were renewed or revoked.");
+});
+
+// This test must be the last, because its approval rule stays.
 test("a token and a policy wait for approval, and are then finished in the console", async (t) => {
   const approver = await api("POST /v1/tokens", { name: "approver", roles: ["admin"] });
   const page = await openAs(t, "admin", "access/token?namespace=default");
@@ -178,31 +206,4 @@ test("a token and a policy wait for approval, and are then finished in the conso
   await approveAndExecute("ticket 9");
   await page.getByRole("heading", { name: "executed" }).waitFor();
   assert.equal((await api("GET /v1/cluster/policies/no-imports")).text, text);
-});
-
-test("a user with all roles creates a CA, issues a certificate and revokes it", async (t) => {
-  const page = await newPage(browser, t);
-  await signIn(page, undefined, `${consoleUrl}cas`);
-  await follow(page, "Create a CA");
-  await submitMistake(page, "Create the CA", { Name: "shop", Subject: "Shop" }, "Request id");
-  await submit(page, "Create the CA", { Subject: "CN=Shop" });
-  await follow(page, "Add a profile");
-  const { principal } = await api("GET /v1/auth/self");
-  await submit(page, "Save the profile", { Name: "web", Principals: principal, "Host names": "*.lab.example" });
-  await follow(page, "web");
-  await submit(page, "Save the profile", { "Host names": "*.lab.example\n*.shop.example" });
-  const { dns_names, requesters, usages } = await api("GET /v1/cas/shop/profiles/web");
-  assert.deepEqual([dns_names.length, requesters, usages], [2, [principal], ["server"]]);
-
-  await api("POST /v1/keys", { name: "tls", algorithm: "ecdsa-p256" });
-  const request = async (name) => ({ "Certificate request": (await api("POST /v1/keys/tls/csr", { subject: `CN=${name}` })).csr });
-  await follow(page, "Issue a certificate");
-  await submitMistake(page, "Issue the certificate", await request("bank.example"), "bank.example");
-  await submit(page, "Issue the certificate", await request("www.shop.example"));
-  const certificate = await page.locator("#secret").textContent();
-  await follow(page, "Done");
-  await see(page, "www.shop.example");
-  await follow(page, "Revoke a certificate");
-  await submit(page, "Revoke the certificate", { "The certificate in PEM": certificate });
-  await see(page, "None, apart from those that were renewed or revoked.");
 });

@@ -60,9 +60,12 @@ const press = (scope, name) => scope.getByRole("button", { name, exact: true }).
 const follow = (scope, name) => scope.getByRole("link", { name, exact: true }).first().click();
 const see = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
+/** Finds the field whose label has this text, in this case, so that "Name" does not match "Host names". */
+const field = (scope, label) => scope.getByLabel(new RegExp(label.replace(/\W/g, "\\$&")));
+
 /** Fills in the fields with these labels, and presses a button. */
 async function submit(scope, button, fields = {}) {
-  for (const [label, value] of Object.entries(fields)) await scope.getByLabel(label).fill(value);
+  for (const [label, value] of Object.entries(fields)) await field(scope, label).fill(value);
   await press(scope, button);
 }
 
