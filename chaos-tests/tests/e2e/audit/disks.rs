@@ -129,7 +129,10 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
         cluster.terminate(node);
         cluster.restart(node).await;
     }
-    until_status(&cluster, "format 5", Duration::from_mins(1), |status| status.format == 5).await;
+    let is_upgraded = |status: &wire::ClusterStatus| {
+        status.nodes.iter().all(|node| node.format_max == Some(status.format))
+    };
+    until_status(&cluster, "the newest format", Duration::from_mins(1), is_upgraded).await;
     let count = size("CHAOS_USES", 2_000);
     let direct = cluster.direct(cluster.leader().await);
     let responses =
