@@ -4,6 +4,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
+use std::time::Instant;
 
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Node};
 use chaos_tests::requirements::tool;
@@ -94,19 +95,26 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
 
     let mut tail = client.download(Request::get("/v1/audit/tail")).await.unwrap();
     let unauthenticated = client.with_header("authorization", "Bearer nobody").unwrap();
+    // The bootstrap of the cluster may have left such a record too.
+    let first_leaf = client.audit().await.unwrap().size;
+    let counted = async || {
+        let found = client.audit_entries(&[("principal", Some("stranger".into()))]).await.unwrap();
+        found.entries.into_iter().filter(|entry| entry.leaf >= first_leaf).collect::<Vec<_>>()
+    };
+    let started_at = Instant::now();
     for _ in 0..300 {
         assert_eq!(unauthenticated.send(encrypt()).await.unwrap().head().leaf, None);
     }
     while !String::from_utf8_lossy(&tail.next().await.unwrap().unwrap()).contains("127.0.0.0/24") {}
-    let counted =
-        client.audit_entries(&[("principal", Some("stranger".into()))]).await.unwrap().entries;
-    assert!((1..=2).contains(&counted.len()), "{counted:?}");
+    let records = counted().await;
+    // A node writes at most one record every ten seconds.
+    let records_max = 1 + started_at.elapsed().as_secs() / 10;
+    assert!((1..=records_max).contains(&(records.len() as u64)), "{records:?}");
     let leader = &cluster.nodes[cluster.leader().await];
     let mut plain = std::net::TcpStream::connect(&leader.address).unwrap();
     std::io::Write::write_all(&mut plain, b"GET / HTTP/1.0\r\n\r\n").unwrap();
     eventually("a failed handshake is counted", async || {
-        let counted = client.audit_entries(&[("principal", Some("stranger".into()))]).await;
-        counted.unwrap().entries.iter().any(|entry| entry.edge == leader.id)
+        counted().await.iter().any(|entry| entry.edge == leader.id)
     })
     .await;
 
