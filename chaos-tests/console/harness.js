@@ -60,7 +60,7 @@ const press = (scope, name) => scope.getByRole("button", { name, exact: true }).
 const follow = (scope, name) => scope.getByRole("link", { name, exact: true }).first().click();
 const see = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
-/** Finds the field whose label has this text, in this case, so that "Name" does not match "Host names". */
+/** Finds the field whose label contains this text. The match is case-sensitive, so "Name" does not find "Host names". */
 const field = (scope, label) => scope.getByLabel(new RegExp(label.replace(/\W/g, "\\$&")));
 
 /** Fills in the fields with these labels, and presses a button. */

@@ -29,7 +29,7 @@ impl AcmeError {
 #[derive(Debug)]
 pub(crate) struct Account {
     key: Signer,
-    /// The id of the account's binding, which is part of all its URLs.
+    /// The key id of the external account binding (RFC 8555, section 7.3.4). Every URL contains it.
     binding: String,
     /// The account's URL, which is unknown during the registration.
     url: Option<String>,

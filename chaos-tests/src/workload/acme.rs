@@ -21,9 +21,9 @@ use crate::random::Random;
 const CA: &str = "chaos";
 const PROFILE: &str = "web";
 const NAME: &str = "www.example";
-/// Long enough that no clock jump expires a certificate, which would remove it from the CRL.
+/// Longer than any run, because an expired certificate is removed from the CRL.
 const LIFETIME: Span = Span(30 * 86_400_000);
-/// An account may make 1,000 orders an hour.
+/// The client then registers a new account, to stay below the limit of 1,000 orders an hour.
 const ORDERS_PER_ACCOUNT: u32 = 200;
 /// The pause between two operations.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -63,7 +63,7 @@ impl AcmeLoad {
         let stopped = stop.clone();
         let client = tokio::spawn(async move {
             while stopped.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
-                // Requests may fail during faults, and until an upgrade has brought CAs.
+                // Requests may fail during faults, and while a node runs a release without CAs.
                 let _ = client.step().await;
             }
             client
