@@ -108,9 +108,9 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
         tool.envs(previous);
     }
 
-    // Selecting the server's package and the features of `cargo dev` lets both commands share their
-    // compiled crates, even if this command builds only the tool.
-    let mut build = cargo(&["build", "--locked", "--package=strongroom", "--package=chaos-tests"]);
+    // Selecting the whole workspace gives every crate the features that it has in `cargo dev` or in
+    // the benchmarks, so that they share their compiled crates.
+    let mut build = cargo(&["build", "--locked", "--workspace"]);
     build.args([build_option, "--bin", TOOL]);
     tool.env("STRONGROOM_BIN", binaries.join("strongroom"));
     if scenario.is_some() && !plan.has_binary {
