@@ -24,14 +24,18 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
         run(cargo(&build).env("PATH", &path))?;
     }
 
-    let target = target_directory()?;
-    let out = target.join("dist");
+    let out = target_directory()?.join("dist");
     if out.exists() {
         fs::remove_dir_all(&out)?;
     }
     fs::create_dir(&out)?;
     let mut package = program(root().join("packaging/build.sh"), &[]);
-    run(package.arg(target.join("lto/strongroom")).arg(manual).arg(&out).env("PATH", path))?;
+    run(package.arg(server()?).arg(manual).arg(&out).env("PATH", path))?;
     println!("The files are in {}", out.display());
     Ok(out)
+}
+
+/// The path of the optimized binary that [`dist`] builds and packages.
+pub(crate) fn server() -> Outcome<PathBuf> {
+    Ok(target_directory()?.join("lto/strongroom"))
 }

@@ -139,9 +139,16 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         tests: &["the_release_files_install"],
         provide: |_| {
             tools::system_packages(&[("jq", "jq"), ("systemd", "systemd-analyze")])?;
+            Ok(variables([("STRONGROOM_DEBIAN_ROOT", engine::base()?)]))
+        },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["the_release_files_install", "e2e::faults::scenarios::as_root::soak"],
+        provide: |_| {
             Ok(variables([
-                ("STRONGROOM_DEBIAN_ROOT", engine::base()?),
                 ("STRONGROOM_DIST", dist::dist()?),
+                ("STRONGROOM_OPTIMIZED_BIN", dist::server()?),
             ]))
         },
     },

@@ -15,8 +15,11 @@ pub(super) fn chaos() -> Command {
 /// Runs the tool with the words in `arguments`, asserts that the run passed, and returns its output
 /// folder. A failed run keeps that folder.
 pub(super) fn run(arguments: &str) -> TempDir {
+    run_command(chaos(), arguments)
+}
+
+fn run_command(mut command: Command, arguments: &str) -> TempDir {
     let out = TempDir::with_prefix("strongroom-report-").unwrap();
-    let mut command = chaos();
     command.args(arguments.split(' ')).args(["--seed", &Random::seed().to_string()]);
     let status = command.arg("--out").arg(out.path()).status().unwrap();
     assert!(status.success(), "{status}; see {}", out.keep().display());
@@ -99,10 +102,16 @@ mod long {
 }
 
 mod as_root {
+    use chaos_tests::requirements::tool;
+
     scenarios!(full_disk, power_loss);
 
+    /// The soak's load and its `min_rate` are sized for optimized servers, so this test runs the
+    /// binary of the packages.
     #[test]
     fn soak() {
-        super::run("--profile soak --minutes 2");
+        let mut command = super::chaos();
+        command.env("STRONGROOM_BIN", tool("STRONGROOM_OPTIMIZED_BIN"));
+        super::run_command(command, "--profile soak --minutes 2");
     }
 }
