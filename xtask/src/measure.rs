@@ -19,7 +19,7 @@ use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
 use crate::test::Counts;
-use crate::{openapi, released, tools};
+use crate::{dist, openapi, released, tools};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -211,7 +211,12 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
         let profile = measurement.sizes.get("SERVER_PROFILE").map_or("release", String::as_str);
-        command.env("STRONGROOM_BIN", build_release_server(profile)?);
+        // A second build with link-time optimization would replace the one of the packages.
+        let server = match profile {
+            "lto" => dist::dist().and_then(|_| dist::server())?,
+            _ => build_release_server(profile)?,
+        };
+        command.env("STRONGROOM_BIN", server);
     }
     let start = Instant::now();
     let outcome = run_and_inspect(&mut command, |line| {
