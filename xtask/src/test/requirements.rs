@@ -327,7 +327,6 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::security::compromised_member::",
             "e2e::security::memory::keys_are_erased",
             "e2e::security::unauthenticated_clients::idle_connections",
-            "explain::an_expensive_who_can_is_truncated",
             "raft-store tests::sweeps::crash::skipped_sync_is_detected",
             "_opens_after_a_year",
             "_reports_its_figures",
