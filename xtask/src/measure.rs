@@ -211,7 +211,8 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
         let profile = measurement.sizes.get("SERVER_PROFILE").map_or("release", String::as_str);
-        // A second build with link-time optimization would replace the one of the packages.
+        // `dist` builds the `lto` profile with other features. Building it here too would overwrite
+        // that binary, and repeat the slow link step.
         let server = match profile {
             "lto" => dist::dist().and_then(|_| dist::server())?,
             _ => build_release_server(profile)?,

@@ -21,9 +21,10 @@ use crate::random::Random;
 const CA: &str = "chaos";
 const PROFILE: &str = "web";
 const NAME: &str = "www.example";
-/// Longer than any run, because an expired certificate is removed from the CRL.
+/// The certificates' lifetime. It must outlast the run, because the CRL omits expired certificates.
 const LIFETIME: Span = Span(30 * 86_400_000);
-/// The client then registers a new account, to stay below the limit of 1,000 orders an hour.
+/// After this many orders the client registers a new account, because the server allows an account
+/// only 1,000 orders an hour.
 const ORDERS_PER_ACCOUNT: u32 = 200;
 /// The pause between two operations.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -107,7 +107,7 @@ mod as_root {
     scenarios!(full_disk, power_loss);
 
     /// The soak's load and its `min_rate` are sized for optimized servers, so this test runs the
-    /// binary of the packages.
+    /// binary that `cargo xtask dist` builds.
     #[test]
     fn soak() {
         let mut command = super::chaos();
