@@ -287,8 +287,17 @@ impl TestCluster {
     }
 
     fn leader(&self) -> &TestNode {
-        let leads = |node: &&TestNode| node.is_leader();
-        self.nodes.values().find(leads).expect("the cluster has a leader")
+        self.try_leader().expect("the cluster has a leader")
+    }
+
+    /// Returns the leader with the highest term. After an election, the previous leader still
+    /// regards itself as the leader until it learns of the new term.
+    fn try_leader(&self) -> Option<&TestNode> {
+        let leaders = self.nodes.values().filter_map(|node| {
+            let (term, leader) = (*node.handles.local.watch_leader().borrow())?;
+            (leader == node.node_id()).then_some((term, node))
+        });
+        leaders.max_by_key(|(term, _)| *term).map(|(_, node)| node)
     }
 
     fn health(&self, node: u64) -> NodeHealth {
@@ -355,7 +364,7 @@ impl TestCluster {
     async fn create_key(&self, name: &str) {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
-            if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
+            if let Some(leader) = self.try_leader() {
                 let create = async |it: &mut RequestContext| {
                     leader.keys.create_key(it, &default_key(name)).await
                 };

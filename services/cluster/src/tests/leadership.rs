@@ -11,7 +11,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
     cluster.unplug_hsm(first);
     cluster
         .wait_until("a healthy node leads", |cluster| {
-            let leader = cluster.nodes.values().find(|node| node.is_leader());
+            let leader = cluster.try_leader();
             leader.is_some_and(|leader| leader.node_id() != first && leader.unwrapper.can_unwrap())
         })
         .await;
@@ -27,7 +27,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
         .unwrap();
     cluster
         .wait_until("the third leads", |cluster| {
-            let leader = cluster.nodes.values().find(|node| node.is_leader());
+            let leader = cluster.try_leader();
             leader.is_some_and(|leader| ![first, second].contains(&leader.node_id()))
         })
         .await;
@@ -61,7 +61,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
     cluster.replug_hsm(third);
     cluster
         .wait_until("a healthy node leads again", |cluster| {
-            let leader = cluster.nodes.values().find(|node| node.is_leader());
+            let leader = cluster.try_leader();
             leader.is_some_and(|leader| leader.unwrapper.can_unwrap())
         })
         .await;

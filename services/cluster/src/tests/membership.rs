@@ -33,7 +33,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
             .unwrap();
         cluster
             .wait_until("the target node leads", |cluster| {
-                cluster.nodes.values().any(TestNode::is_leader) && cluster.leader().node_id() == to
+                cluster.try_leader().is_some_and(|leader| leader.node_id() == to)
             })
             .await;
         cluster.decrypts("k", &ciphertext).await.unwrap();
@@ -96,7 +96,7 @@ async fn kek_rotation_and_node_removal_rewrap_all_keys() {
     assert_eq!(removed.value.standing, MembershipState::Removed);
     cluster
         .wait_until("two are left, under a fresh KEK", |cluster| {
-            let Some(leader) = cluster.nodes.values().find(|node| node.is_leader()) else {
+            let Some(leader) = cluster.try_leader() else {
                 return false;
             };
             let (active, left) = leader.replica().read(|view| {
