@@ -38,13 +38,17 @@ class Api:
 
     def send(self, method, path, body=None, headers=None):
         """Returns the status, and the JSON body or a file's type and content. A body of bytes is sent as it is."""
-        response = self.session.request(
-            method,
-            f"{self.address}/v1/{path}",
-            data=body if body is None or isinstance(body, bytes) else json.dumps(body),
-            headers={"X-Vault-Token": self.token, **(headers or {})},
-            timeout=60,
-        )
+        # On a busy machine, generating an RSA key outlasts a request. The server keeps the key for the retry.
+        for _ in range(20):
+            response = self.session.request(
+                method,
+                f"{self.address}/v1/{path}",
+                data=body if body is None or isinstance(body, bytes) else json.dumps(body),
+                headers={"X-Vault-Token": self.token, **(headers or {})},
+                timeout=60,
+            )
+            if response.status_code != 429 or "being generated" not in response.text:
+                break
         media_type = response.headers.get("Content-Type", "")
         if response.content and "json" not in media_type:
             return response.status_code, {"type": media_type, "content": response.content}
@@ -62,8 +66,7 @@ class Api:
         return self.ok("GET", f"transit/{path}")
 
     def wrapping_key(self):
-        """Returns the key as PEM. The first call generates it, and gets 429 if that takes long."""
-        wait_until("the wrapping key exists", lambda: self.send("GET", "transit/wrapping_key")[0] != 429)
+        """Returns the key as PEM. The first call generates it."""
         return self.read("wrapping_key")["public_key"].encode()
 
     def wrap(self, material, digest=hashes.SHA256):

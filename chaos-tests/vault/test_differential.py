@@ -400,8 +400,6 @@ def test_import(both):
     def wrapped(material):
         return tuple(api.wrap(material) for api in both.apis)
 
-    for api in both.apis:
-        api.wrapping_key()
     both.get("wrapping_key")
     curve = ec.generate_private_key(ec.SECP256R1())
     for kind, material in [

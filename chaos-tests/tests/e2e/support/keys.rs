@@ -9,9 +9,19 @@ pub(crate) type ApiResult = Result<Value, Code>;
 
 pub(crate) const HELLO: &str = "aGVsbG8gd29ybGQsIGFnYWlu";
 
+async fn call(client: &Client, request: Request) -> Result<Value, client::Error> {
+    // A pinned client does not retry, and a large RSA key can need several attempts to finish.
+    for _ in 0..10 {
+        match client.call::<Value>(request.clone()).await {
+            Err(error) if error.to_string().contains("being generated") => {}
+            result => return result.map(|response| response.value),
+        }
+    }
+    panic!("the RSA key was not generated in ten attempts")
+}
+
 async fn send(client: &Client, request: Request) -> ApiResult {
-    let response = client.call::<Value>(request).await;
-    response.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
+    call(client, request).await.map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
 }
 
 /// Resolves `path` relative to `/v1/keys`, unless it starts with `/v1`.
@@ -32,16 +42,8 @@ pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> ApiResult
 }
 
 pub(crate) async fn create(client: &Client, body: Value) -> Value {
-    // A pinned client does not retry, and a large RSA key can need several attempts to finish.
-    for _ in 0..10 {
-        let request = Request::change(Method::POST, "/v1/keys").unwrap().json(&body).unwrap();
-        match client.call::<Value>(request).await {
-            Ok(response) => return response.value,
-            Err(error) if error.to_string().contains("being generated") => {}
-            Err(error) => panic!("{error}: {body}"),
-        }
-    }
-    panic!("the RSA key was not generated in ten attempts: {body}")
+    let request = Request::change(Method::POST, "/v1/keys").unwrap().json(&body).unwrap();
+    call(client, request).await.unwrap_or_else(|error| panic!("{error}: {body}"))
 }
 
 pub(crate) fn bytes(value: &Value) -> Vec<u8> {
