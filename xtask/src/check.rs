@@ -20,7 +20,11 @@ const CHECKS: [Step; 12] = [
         let deny = tools::cargo_deny()?;
         run(&mut program(deny, &["--locked", "check", "licenses", "bans", "sources"]))
     }),
-    ("doc", || run(cargo(&["doc", "--workspace", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings"))),
+    ("doc", || {
+        // Tests enable this feature, so the dependencies that clippy has checked can be reused.
+        let doc = ["doc", "--workspace", "--no-deps", "--features=tokio/test-util"];
+        run(cargo(&doc).env("RUSTDOCFLAGS", "-D warnings"))
+    }),
     ("size", code_size::check),
     ("packaging", || {
         let python = tools::python()?;
