@@ -21,7 +21,8 @@ const CHECKS: [Step; 12] = [
         run(&mut program(deny, &["--locked", "check", "licenses", "bans", "sources"]))
     }),
     ("doc", || {
-        // Tests enable this feature, so the dependencies that clippy has checked can be reused.
+        // The clippy step enables this feature through the tests. Without it here, cargo would
+        // check tokio and every crate that depends on it a second time.
         let doc = ["doc", "--workspace", "--no-deps", "--features=tokio/test-util"];
         run(cargo(&doc).env("RUSTDOCFLAGS", "-D warnings"))
     }),

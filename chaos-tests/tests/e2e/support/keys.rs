@@ -10,7 +10,8 @@ pub(crate) type ApiResult = Result<Value, Code>;
 pub(crate) const HELLO: &str = "aGVsbG8gd29ybGQsIGFnYWlu";
 
 async fn call(client: &Client, request: Request) -> Result<Value, client::Error> {
-    // A pinned client does not retry, and a large RSA key can need several attempts to finish.
+    // A node asks for a retry if it needs long to generate an RSA key, but a client made with
+    // `Client::pinned` never retries.
     for _ in 0..10 {
         match client.call::<Value>(request.clone()).await {
             Err(error) if error.to_string().contains("being generated") => {}
