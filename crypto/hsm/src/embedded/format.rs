@@ -39,6 +39,10 @@ const CIPHERTEXT_OFFSET: usize = NONCE_OFFSET + NONCE_LEN;
 /// guess.
 const COST: Argon2Cost = Argon2Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1 };
 
+/// The lowest cost that Argon2 allows, for the tokens of tests. Every release can open such a
+/// token, because the header holds the cost.
+const TEST_COST: Argon2Cost = Argon2Cost { memory_kib: 8, passes: 1, lanes: 1 };
+
 /// The encryption key derived from the PIN, and the file header that holds the derivation
 /// parameters.
 pub(super) struct FileKey {
@@ -54,9 +58,12 @@ impl FileKey {
             |error: &dyn std::fmt::Display| OpenError::Unusable { reason: error.to_string() };
         let mut salt = [0; SALT_LEN];
         crypto::random(&mut salt).map_err(|error| unusable(&error))?;
-        let (key, verifier) = derive(pin, &salt, COST).map_err(|error| unusable(&error))?;
+        // Tests start hundreds of nodes. Release builds ignore the variable.
+        let is_cheap = cfg!(debug_assertions) && std::env::var_os("CHAOS_CHEAP_TOKENS").is_some();
+        let cost = if is_cheap { TEST_COST } else { COST };
+        let (key, verifier) = derive(pin, &salt, cost).map_err(|error| unusable(&error))?;
         let mut header = MAGIC.to_vec();
-        for number in [COST.memory_kib, COST.passes, COST.lanes] {
+        for number in [cost.memory_kib, cost.passes, cost.lanes] {
             header.extend_from_slice(&number.to_be_bytes());
         }
         header.extend_from_slice(&salt);

@@ -1,6 +1,7 @@
 //! Tests of the embedded token and its file format.
 
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crypto::GcmCiphertext;
@@ -8,6 +9,32 @@ use hsm::{OpenError, Slot};
 
 use super::contract;
 use super::support::{KEK, PIN, Result, TestToken, distribute_kek, embedded, options};
+
+const CHEAP_TOKENS: &str = "CHAOS_CHEAP_TOKENS";
+
+/// Runs a test of this file in a process whose new tokens have the real Argon2 cost.
+fn rerun_at_real_cost(test: &str) -> Result {
+    let output = Command::new(std::env::current_exe()?)
+        .args(["--exact", &format!("embedded::{test}")])
+        .env_remove(CHEAP_TOKENS)
+        .output()?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_token_has_the_real_argon2_cost() -> Result {
+    if std::env::var_os(CHEAP_TOKENS).is_some() {
+        return rerun_at_real_cost("a_new_token_has_the_real_argon2_cost");
+    }
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("token");
+    TestToken::Embedded(path.clone()).open().close().await;
+    let memory_passes_lanes = [64 * 1024, 2, 1].map(u32::to_be_bytes).concat();
+    assert_eq!(std::fs::read(&path)?[8..20], memory_passes_lanes);
+    Ok(())
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_embedded_token_keeps_the_contract() -> Result {
@@ -18,6 +45,9 @@ async fn the_embedded_token_keeps_the_contract() -> Result {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corruption_is_distinguished_from_a_wrong_pin() -> Result {
+    if std::env::var_os(CHEAP_TOKENS).is_some() {
+        return rerun_at_real_cost("corruption_is_distinguished_from_a_wrong_pin");
+    }
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("token");
     let token = TestToken::Embedded(path.clone());
