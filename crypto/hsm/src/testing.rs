@@ -3,6 +3,7 @@
 //! A marker file next to the token simulates unplugging, so a test needs only the token's path.
 //! While the marker exists, every call and recovery fails as it would on a missing device.
 
+mod enrolment_keys;
 mod memory;
 
 use std::fs;
@@ -23,10 +24,18 @@ use crate::info::SlotInfo;
 use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::slot::Slot;
 
-/// Opens an embedded token that tests can unplug.
-pub fn open(path: PathBuf, pin: &SecretString, options: PoolOptions) -> Result<Slot, OpenError> {
+/// Opens an embedded token that tests can unplug, with keys for the node named `node`.
+pub fn open(
+    path: PathBuf,
+    node: &str,
+    pin: &SecretString,
+    options: PoolOptions,
+) -> Result<Slot, OpenError> {
     let present = PresenceCheck(unplugged_marker(&path));
     let token = embedded::EmbeddedToken::open(path, pin)?;
+    token
+        .ensure_node_keys(node, enrolment_keys::next_key)
+        .map_err(|fault| OpenError::Unusable { reason: fault.into_error().to_string() })?;
     Ok(Slot::from_token(Arc::new(RemovableToken { token, present }), options))
 }
 

@@ -21,7 +21,11 @@ pub(super) struct NodeKeyPairs {
 
 impl NodeSecrets {
     pub(super) fn generate() -> Result<Self, Fault> {
-        let enrolment = PrivateKey::generate().map_err(|_| failed("RSA"))?;
+        Self::with_enrolment_key(&PrivateKey::generate().map_err(|_| failed("RSA"))?)
+    }
+
+    /// Generates only the identity key.
+    pub(super) fn with_enrolment_key(enrolment: &PrivateKey) -> Result<Self, Fault> {
         let identity =
             EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new())
                 .map_err(|_| failed("ECDSA"))?;

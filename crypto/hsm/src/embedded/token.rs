@@ -29,6 +29,22 @@ impl EmbeddedToken {
         Ok(Self(Arc::new(Mutex::new(TokenState::open(path, pin)?))))
     }
 
+    /// Gives the node this enrolment key and a new identity key, unless it already has keys.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn ensure_node_keys(
+        &self,
+        name: &str,
+        enrolment_key: impl FnOnce() -> crypto::kek_wrap::PrivateKey,
+    ) -> Result<(), Fault> {
+        let mut state = lock(&self.0);
+        if state.node(name).is_some() {
+            return Ok(());
+        }
+        let secrets = super::contents::NodeSecrets::with_enrolment_key(&enrolment_key())?;
+        let node = Arc::new(super::node::NodeKeyPairs::new(&secrets)?);
+        state.add_node(name, secrets, node)
+    }
+
     /// Reports the token's contents for `strongroom hsm probe`.
     pub(crate) fn probe(&self, node: &str) -> Vec<Finding> {
         let state = lock(&self.0);

@@ -71,7 +71,7 @@ pub(super) fn open_slot(dir: &Path, name: &str) -> Slot {
     let path = token_path(dir, name);
     let pin = secrecy::SecretString::from("1234");
     let options = hsm::PoolOptions { workers: 2, ..hsm::PoolOptions::default() };
-    hsm::testing::open(path, &pin, options).unwrap()
+    hsm::testing::open(path, name, &pin, options).unwrap()
 }
 
 pub(super) fn joining_node(name: &str, listener: &TcpListener) -> JoiningNode {

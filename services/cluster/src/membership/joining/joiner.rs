@@ -377,12 +377,7 @@ mod tests {
             enrolment_spki: mine.enrolment.clone(),
             identity_spki: mine.identity.clone(),
         };
-        let dir = tempfile::tempdir().unwrap();
-        let token = hsm::TokenConfig::Embedded {
-            path: dir.path().join("token"),
-            pin: secrecy::SecretString::from("1234"),
-        };
-        let slot = Slot::open(token, hsm::PoolOptions::default()).unwrap();
+        let slot = hsm::testing::in_memory(hsm::PoolOptions::default());
         let token = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(&pinned));
         let parsed_token = ParsedJoinToken::parse(&token).unwrap();
         let client = JoinClient { slot: &slot, parsed_token, token: "", keys: node_keys, me: &me };
