@@ -6,6 +6,7 @@ use wire::Minting;
 /// The size and configuration of a test cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
+    /// The default is one node, which takes about a third of the CPU time of three.
     pub nodes: usize,
     pub hsm: Hsm,
     /// The availability zone of each node, or empty for no zones.
@@ -54,10 +55,17 @@ impl Hsm {
     }
 }
 
+impl ClusterOptions {
+    /// Returns the options for a test of faults, membership, replication or forwarding.
+    pub fn three_nodes() -> Self {
+        Self { nodes: 3, ..Self::default() }
+    }
+}
+
 impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
-            nodes: 3,
+            nodes: 1,
             hsm: Hsm::from_environment(),
             zones: &[],
             arbiter: None,

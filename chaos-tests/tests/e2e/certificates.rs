@@ -70,7 +70,7 @@ fn list_number(list: &str) -> u64 {
 async fn a_partitioned_leader_serves_no_outdated_list() {
     let cluster = DevCluster::start(&ClusterOptions {
         network: PeerNetwork::Proxied,
-        ..ClusterOptions::default()
+        ..ClusterOptions::three_nodes()
     })
     .await;
     let serial = issue(&cluster.client()).await;
@@ -91,8 +91,7 @@ async fn a_partitioned_leader_serves_no_outdated_list() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_survives_a_restore_and_is_served_without_tls() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let address = reserve_address();
     cluster.reconfigure(0, |config| format!("{config}\n[crl]\nlisten = \"{address}\"\n")).await;
     let serial = issue(&cluster.client()).await;

@@ -57,7 +57,7 @@ impl Balancer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_trusted_proxies_set_the_source_and_operators_end_a_lockout() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let by_header = (leader + 1) % 3;
     let by_protocol = (leader + 2) % 3;

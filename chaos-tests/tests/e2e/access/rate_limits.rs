@@ -18,7 +18,7 @@ const DENIALS_PER_SECOND: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_throttled_address_can_still_use_valid_credentials() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     let signer = Signer::es256("https://corp.test");
     root.put_issuer("corp", &signer.issuer()).await.ok();

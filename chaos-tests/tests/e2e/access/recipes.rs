@@ -27,7 +27,7 @@ impl ShellFixture {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         symlink(binary(), folder.path().join("strongroom")).unwrap();
-        Self { cluster: DevCluster::start(&ClusterOptions::default()).await, folder }
+        Self { cluster: DevCluster::start(&ClusterOptions::three_nodes()).await, folder }
     }
 
     fn write(&self, name: &str, text: impl AsRef<[u8]>) {

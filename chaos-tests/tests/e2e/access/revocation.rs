@@ -49,7 +49,7 @@ const REVOCATION_KINDS: [RevocationKind; 11] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_released_behind_a_revocation_of_access() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let rounds = size("CHAOS_ROUNDS", 2 * REVOCATION_KINDS.len());
     let mut revoked = BTreeMap::new();
     let mut late_calls = 0;

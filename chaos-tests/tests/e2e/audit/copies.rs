@@ -29,11 +29,9 @@ use crate::e2e::support::{figure, metric, size, until_status};
 async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     let count = size("CHAOS_USES", 3_000);
     let segment_leaves = size("CHAOS_SEGMENT", 256);
-    let mut cluster = start_with_encrypts(
-        &ClusterOptions { nodes: 1, segment_leaves, ..ClusterOptions::default() },
-        0,
-    )
-    .await;
+    let mut cluster =
+        start_with_encrypts(&ClusterOptions { segment_leaves, ..ClusterOptions::default() }, 0)
+            .await;
     run_cli(&cluster, "key create seldom", 0);
     run_cli(&cluster, "data-key --key seldom", 0);
     let client = cluster.client();
@@ -147,7 +145,7 @@ impl Service for TamperingMember {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     let mut cluster =
-        start_with_encrypts(&ClusterOptions { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
+        start_with_encrypts(&ClusterOptions { hsm: Hsm::Embedded, ..small_segments(3) }, 600).await;
     await_copies(&cluster).await;
     let tamperer = Arc::new(TamperingMember {
         member: FaultyMember::impersonate(&cluster, 0).await,
@@ -190,8 +188,7 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
-    let mut cluster =
-        start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, 600).await;
+    let mut cluster = start_with_encrypts(&small_segments(1), 600).await;
     let client = cluster.client();
     let folder = cluster.folder().to_owned();
     let earlier = client.cosigned_checkpoint().await.unwrap();

@@ -19,7 +19,7 @@ use crate::e2e::support::{figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
-    let mut cluster = start_with_encrypts(&small_segments(), 0).await;
+    let mut cluster = start_with_encrypts(&small_segments(3), 0).await;
     run_cli(&cluster, "cluster settings --audit-retention forever", 0);
     run_cli(&cluster, "key create other", 0);
     let client = cluster.client();

@@ -83,7 +83,7 @@ async fn await_destruction(cluster: &DevCluster, name: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clean_nodes_have_no_wrapped_copy_in_any_file() {
-    let options = ClusterOptions { arbiter: Some("n2"), ..ClusterOptions::default() };
+    let options = ClusterOptions { arbiter: Some("n2"), ..ClusterOptions::three_nodes() };
     let mut cluster = DevCluster::bootstrap(&options).await;
     cluster.make_leader(2).await;
     let client = cluster.client();

@@ -124,7 +124,7 @@ impl EncryptLoad {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_acknowledged_operation_has_one_record_through_leader_kills() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let callers = EncryptLoad::start(&cluster).await;
     for _ in 0..size("CHAOS_KILLS", 3) {
         callers.await_progress().await;
@@ -138,7 +138,7 @@ async fn every_acknowledged_operation_has_one_record_through_leader_kills() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let callers = EncryptLoad::start(&cluster).await;
     for transfer in 1..=size("CHAOS_TRANSFERS", 3) {
         callers.await_progress().await;
@@ -171,7 +171,7 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_successful_operation_is_logged_after_a_revocation() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let callers = EncryptLoad::start(&cluster).await;
     let mut disabled_ranges = BTreeMap::new();
     let mut revoked = BTreeMap::new();
@@ -245,7 +245,7 @@ async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
     let mut cluster = DevCluster::start(&ClusterOptions {
         hsm: Hsm::SoftHsm,
         network: PeerNetwork::Proxied,
-        ..ClusterOptions::default()
+        ..ClusterOptions::three_nodes()
     })
     .await;
     let slot = Quirks::install(&cluster.nodes[2].config);

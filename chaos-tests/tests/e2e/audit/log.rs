@@ -40,7 +40,7 @@ pub(crate) async fn assert_log_continues(client: &client::Client, cause: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
-    let cluster = start_with_encrypts(&ClusterOptions::default(), 1).await;
+    let cluster = start_with_encrypts(&ClusterOptions::three_nodes(), 1).await;
     let client = cluster.direct((cluster.leader().await + 1) % 3);
     let (token, _) =
         change(&client, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["officer"]}))
@@ -132,7 +132,7 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
 /// Starts a cluster and writes its audit log into its folder in every form. Also returns a
 /// checkpoint from before the exports.
 async fn export_in_every_form() -> (DevCluster, String) {
-    let cluster = start_with_encrypts(&ClusterOptions::default(), 600).await;
+    let cluster = start_with_encrypts(&ClusterOptions::three_nodes(), 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
     write("earlier", &earlier.replace('\n', "\r\n"));
@@ -249,7 +249,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
 async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let segment_leaves = crate::e2e::support::size("CHAOS_SEGMENT", 4_096);
     let mut cluster = start_with_encrypts(
-        &ClusterOptions { segment_leaves, ..ClusterOptions::default() },
+        &ClusterOptions { segment_leaves, ..ClusterOptions::three_nodes() },
         2 * segment_leaves,
     )
     .await;
@@ -314,7 +314,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unrepairable_damage_hides_no_other_leaf() {
-    let cluster = start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, 600).await;
+    let cluster = start_with_encrypts(&small_segments(1), 600).await;
     let client = cluster.client();
     let file = |ending: &str| {
         cluster.nodes[0].data_dir.join(format!("replica/audit/0000000000000100.{ending}"))

@@ -8,7 +8,7 @@ use crate::e2e::support::callers::{TestCaller, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_and_the_report_list_a_revoked_grant() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     root.namespace("default").await;
     let support = root.token("default", &[]).await;

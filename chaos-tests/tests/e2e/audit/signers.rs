@@ -130,7 +130,7 @@ async fn records_list_the_signers_and_their_reason() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recover_takes_signatures_from_other_machines() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     name_operators(&cluster);
     cluster.await_caught_up().await;
     for node in 0..3 {

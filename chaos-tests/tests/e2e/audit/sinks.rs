@@ -21,7 +21,7 @@ use crate::e2e::support::{figure, metric, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_sink_gets_every_leaf() {
-    let mut cluster = start_with_encrypts(&ClusterOptions::default(), 20).await;
+    let mut cluster = start_with_encrypts(&ClusterOptions::three_nodes(), 20).await;
     let client = cluster.client();
     let folder = cluster.folder().to_owned();
     let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
@@ -124,8 +124,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sink_goes_only_where_the_configuration_allows() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let own = listener.local_addr().unwrap();
     cluster
@@ -194,7 +193,7 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sink_gets_leaves_that_its_node_dropped_for_space() {
-    let mut cluster = start_with_encrypts(&small_segments(), 1_000).await;
+    let mut cluster = start_with_encrypts(&small_segments(3), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
     // Make node 0 take a snapshot, which flushes its audit log to disk.
     cluster.make_leader(0).await;
@@ -227,8 +226,7 @@ async fn a_sink_gets_leaves_that_its_node_dropped_for_space() {
 /// proxy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
-    let mut cluster =
-        start_with_encrypts(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }, 1).await;
+    let mut cluster = start_with_encrypts(&ClusterOptions::default(), 1).await;
     let (receivers, _running) = Receivers::start(cluster.folder()).await;
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let section = format!("\n[outbound]\nproxy = 'http://{}/'\n", proxy.local_addr().unwrap());

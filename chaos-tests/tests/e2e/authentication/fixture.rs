@@ -59,7 +59,7 @@ impl<'a> From<&'a ClientCertificate> for TestCredential<'a> {
 
 impl AuthFixture {
     pub(crate) async fn start() -> Self {
-        let cluster = DevCluster::start(&ClusterOptions::default()).await;
+        let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
         let admin = cluster.client_with(RESPONSE_TIMEOUT).with_deadline(RESPONSE_TIMEOUT);
         admin.create_key(&from_json(json!({"name": "k"}))).await.unwrap();
         let unauthenticated = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();

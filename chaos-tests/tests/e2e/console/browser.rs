@@ -38,30 +38,26 @@ fn action_labels() -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_page_is_escaped_and_accessible() {
-    run_in_chromium("pages.test.js", &ClusterOptions::default()).await;
+    run_in_chromium("pages.test.js", &ClusterOptions::three_nodes()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_way_to_sign_in_works_and_other_sites_change_nothing() {
-    run_in_chromium("sign-in.test.js", &ClusterOptions::default()).await;
+    run_in_chromium("sign-in.test.js", &ClusterOptions::three_nodes()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_role_can_do_its_tasks() {
-    run_in_chromium("tasks.test.js", &ClusterOptions::default()).await;
+    run_in_chromium("tasks.test.js", &ClusterOptions::three_nodes()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_link_works_and_every_table_matches_the_api() {
-    let options = ClusterOptions { nodes: 1, zones: &["a"], ..ClusterOptions::default() };
+    let options = ClusterOptions { zones: &["a"], ..ClusterOptions::default() };
     run_in_chromium("crawl.test.js", &options).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_and_access_can_be_administered() {
-    run_in_chromium(
-        "administration.test.js",
-        &ClusterOptions { nodes: 1, ..ClusterOptions::default() },
-    )
-    .await;
+    run_in_chromium("administration.test.js", &ClusterOptions::default()).await;
 }

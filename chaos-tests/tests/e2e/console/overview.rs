@@ -63,7 +63,7 @@ async fn the_inventory_spans_the_namespaces_that_the_caller_may_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statistics_and_activity_cover_all_nodes() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     root.namespace("default").await;
     let leaked = root.token("default", &["user", "admin"]).await;

@@ -17,7 +17,7 @@ fn with_link(link: &Value) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_is_no_token_and_works_once_across_all_nodes() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     let anonymous = TestCaller::anonymous(&cluster);
     let link = root.call("POST /v1/auth/links").await.ok();

@@ -18,7 +18,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_termination_signals_stop_a_node() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let signals =
         [Signal::HUP, Signal::USR1, Signal::USR2, Signal::ALARM, Signal::PROF, Signal::XFSZ];
@@ -85,8 +85,7 @@ async fn a_node_survives_a_closed_stderr() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_logs_one_line_and_kek_rotation_survives_a_closed_stderr() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     for _ in 0..5 {
         std::net::TcpStream::connect(&cluster.nodes[0].peer_address).unwrap();
     }
@@ -195,7 +194,7 @@ async fn exit_codes_identify_errors_that_a_restart_cannot_fix() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_reports_its_removal() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let removed = (leader + 1) % 3;
     let name = cluster.nodes[removed].id.to_string();
@@ -230,7 +229,7 @@ async fn a_removed_node_reports_its_removal() {
 /// `peers.moved` must supply the new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_change_address_at_once() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let moved: Vec<_> = (0..3).map(|_| reserve_address().to_string()).collect();
     let names = cluster.nodes.iter().map(|node| node.name.clone());
     let addresses: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();

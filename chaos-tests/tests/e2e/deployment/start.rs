@@ -145,8 +145,7 @@ async fn a_server_that_cannot_start_reports_the_cause_on_softhsm() {
 }
 
 async fn check_rows(hsm: Hsm) {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut failures = Vec::new();
     for Row { description, change, expected, .. } in ROWS.iter().filter(|row| row.hsm == hsm) {
         let folder = tempfile::tempdir().expect("a temporary folder");

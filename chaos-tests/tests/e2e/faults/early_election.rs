@@ -11,7 +11,7 @@ use crate::e2e::support::metric;
 /// Starts a cluster whose timeouts are so long that a busy machine causes no election. Returns it
 /// with its leader and followers.
 async fn start() -> (DevCluster, usize, [usize; 2]) {
-    let options = ClusterOptions { network: PeerNetwork::Proxied, ..ClusterOptions::default() };
+    let options = ClusterOptions { network: PeerNetwork::Proxied, ..ClusterOptions::three_nodes() };
     let mut cluster = DevCluster::start(&options).await;
     for node in 0..3 {
         let timeouts = "\n[raft]\nelection_min = \"1s\"\nelection_max = \"2s\"\n";

@@ -17,7 +17,7 @@ async fn distant_members_serve_after_being_idle() {
     let rest = Duration::from_secs(size("CHAOS_REST_S", 1) as u64);
     let cluster = DevCluster::start(&ClusterOptions {
         network: PeerNetwork::Proxied,
-        ..ClusterOptions::default()
+        ..ClusterOptions::three_nodes()
     })
     .await;
     let proxy = cluster.proxy.as_ref().expect("the proxy is enabled");

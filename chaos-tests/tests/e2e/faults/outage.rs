@@ -12,7 +12,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_survivor_names_the_lost_voters_and_the_next_step() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     cluster.kill(0);
     cluster.restart(0).await;
     let log = cluster.log_since_restart(0);

@@ -17,7 +17,7 @@ use crate::e2e::support::{check_history, clients, figure, size, until, until_sta
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_join_and_evict_work_and_it_catches_up() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
     let mut load = Load::values(&cluster, clients(4), load_size, seed);
     let acknowledged = load.acknowledged.clone();

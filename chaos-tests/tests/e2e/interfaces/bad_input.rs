@@ -20,7 +20,7 @@ struct Row {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_gets_specific_errors_and_changes_nothing() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     for key in ["mine", "theirs"] {
         post(&client, "/v1/keys", &json!({ "name": key })).await;

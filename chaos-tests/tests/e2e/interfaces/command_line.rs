@@ -17,7 +17,7 @@ use crate::e2e::support::{until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cli_handles_terminals_pipes_and_outages() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
     until_status(&cluster, "one failure is tolerated", Duration::from_mins(1), survives).await;
 

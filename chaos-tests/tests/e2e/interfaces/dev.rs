@@ -167,7 +167,7 @@ fn commands(page: &str, headings: &[&str]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_killed_and_restarted() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let data = cluster.folder().join("data");
     let run_dev = async |args: &[&str]| {
         let mut command = Command::new(binary());

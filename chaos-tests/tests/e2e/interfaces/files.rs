@@ -31,8 +31,7 @@ fn shell_command(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str
 /// Starts a cluster, and writes a file named `plain` and its encrypted form `sealed` into `folder`.
 /// Returns the cluster and the plaintext.
 async fn cluster_with_encrypted_file(folder: &Path) -> (DevCluster, Vec<u8>) {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let plain: Vec<u8> = (0..200_000_u32).map(|at| (at % 251) as u8).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
     let encrypt = "strongroom key create k; strongroom encrypt -k k --aad x plain --out sealed";

@@ -44,8 +44,7 @@ impl CliFixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cli_imports_uses_and_retires_every_kind_of_key() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.permit_export(&cluster.token).await;
     let fixture = CliFixture { cluster, folder: tempfile::tempdir().expect("a folder") };
     fixture.write("small", "what do ya want for nothing?");

@@ -30,7 +30,7 @@ type MetricDescription = (String, BTreeSet<String>, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exported_metrics_match_the_manual() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     await_metric(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
 
@@ -58,7 +58,7 @@ async fn exported_metrics_match_the_manual() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_shows_a_lost_node_and_its_return() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let lost = (leader + 1) % cluster.nodes.len();
     let up = format!("strongroom_member_up{{node=\"{}\"}}", cluster.nodes[lost].name);

@@ -19,8 +19,7 @@ use crate::e2e::support::{figure, size};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_generated_python_client_works() {
     let python = tool("STRONGROOM_PYTHON");
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let workspace = ToolWorkspace::new(&cluster, "python").await;
     let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
     let into = ["--meta", "none", "--output-path", "strongroom_client"];
@@ -35,8 +34,7 @@ async fn a_generated_python_client_works() {
 async fn generated_typescript_and_go_clients_work() {
     let modules = tool("TOURS_TYPESCRIPT");
     let generator = tool("TOURS_GENERATOR");
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
 
     let workspace = ToolWorkspace::new(&cluster, "typescript").await;
     symlink(&modules, workspace.path().join("node_modules")).expect("a link");
@@ -67,7 +65,7 @@ async fn schemathesis_finds_the_document_true() {
     if !enter(module_path!(), test, Time::now()) {
         return;
     }
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let python = tools.join("python");
     let schemathesis = tools.join("schemathesis");
     let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
@@ -177,8 +175,7 @@ async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_documented_example_is_well_formed() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.permit_export(&cluster.token).await;
     let client = cluster.direct(0);
     let examples = examples(&document(&cluster).await);

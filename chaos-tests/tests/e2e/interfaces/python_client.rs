@@ -10,7 +10,7 @@ use chaos_tests::requirements::tool;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_python_client_passes_its_tests() {
     let python = tool("STRONGROOM_CLIENT_PYTHON");
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let mut tests = Command::new(python);
     tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));

@@ -14,8 +14,7 @@ async fn run_json(cluster: &DevCluster, arguments: &[&str]) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     for name in ["old", "new"] {
         let key = CreateKey { name: name.into(), ..CreateKey::default() };
@@ -76,8 +75,7 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_are_revoked_by_name_and_by_themselves() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let cli_output = async |arguments: &[&str]| output_text(&cluster.run_cli(arguments).await);
 
     let endless = cli_output(&["token", "create", "ci"]).await;

@@ -19,8 +19,7 @@ const CROSSCHECK_TIMEOUT: Duration = Duration::from_mins(10);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_implementations_agree_both_ways() {
     let python = tool("STRONGROOM_CLIENT_PYTHON");
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.permit_export(&cluster.token).await;
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut check = Command::new(python);

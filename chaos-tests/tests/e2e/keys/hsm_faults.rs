@@ -56,7 +56,7 @@ struct HsmScenario {
 impl HsmScenario {
     /// Starts a cluster with a fault-injecting PKCS#11 shim in front of each node's HSM.
     async fn begin() -> Self {
-        let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+        let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::three_nodes() };
         let mut cluster = DevCluster::start(&options).await;
         let quirks = cluster.nodes.iter().map(|node| Quirks::install(&node.config)).collect();
         for node in 0..cluster.nodes.len() {

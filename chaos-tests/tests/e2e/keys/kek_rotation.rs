@@ -27,7 +27,7 @@ const ACTIVE_KEYS: usize = 20;
 async fn a_rotation_under_load_fails_no_request() {
     let keys = size("CHAOS_KEYS", 400);
     let rotations = size("CHAOS_ROTATIONS", 1);
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     create(&cluster, keys).await;
     // Limit how fast keys are rewrapped under the new KEK. With few keys, the rotation would
     // otherwise end before its effect on clients could be measured. A rate of 0 keeps the server's
@@ -89,7 +89,7 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     let mut random = Random::new(seed);
     let keys = size("CHAOS_KEYS", 100);
     let rounds = size("CHAOS_ROUNDS", PHASES.len());
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     create(&cluster, keys).await;
     // Slow down rewrapping, so that even a small rotation can be interrupted midway.
     set_rate(&cluster, size("CHAOS_REWRAP_RATE", 500)).await;

@@ -26,8 +26,8 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 }
 
 async fn run_every_lifecycle(hsm: Hsm) {
-    let cluster = DevCluster::start(&ClusterOptions { hsm, ..ClusterOptions::default() }).await;
-    let other = DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions { hsm, ..ClusterOptions::three_nodes() }).await;
+    let other = DevCluster::start(&ClusterOptions::default()).await;
     let source = cluster.client();
     let target = other.client();
     let draft = post(&source, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
@@ -91,8 +91,7 @@ async fn run_every_lifecycle(hsm: Hsm) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_follows_the_key_state_table() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     let mut responses = 0;
     allow_all(&client).await;
@@ -165,8 +164,7 @@ async fn every_operation_follows_the_key_state_table() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_and_export_follow_the_key_settings() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     cluster.permit_export(&cluster.token).await;
     let key =

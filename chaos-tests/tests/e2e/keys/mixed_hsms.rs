@@ -28,7 +28,7 @@ async fn every_kind_of_slot_leads_and_opens_what_the_others_wrapped() {
 }
 
 async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
-    let options = ClusterOptions { nodes: 1, hsm: Hsm::Embedded, ..ClusterOptions::default() };
+    let options = ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::default() };
     let mut cluster = DevCluster::start(&options).await;
     let mut nodes = vec![NodeFiles::create(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
     nodes.extend(kryoptic_module.map(|module| kryoptic(&folder(&cluster, "kryoptic"), &module)));

@@ -21,8 +21,7 @@ async fn run_cli(cluster: &DevCluster, folder: &Path, args: &str, code: i32) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reencrypt_leaves_nothing_under_a_compromised_version() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let cli = async |args: &str, code| run_cli(&cluster, folder, args, code).await;

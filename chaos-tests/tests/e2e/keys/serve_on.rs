@@ -31,7 +31,7 @@ fn computed_by(cluster: &DevCluster, response: &TestResponse) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_receiving_node_computes_and_the_audit_record_names_it() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let (leader, follower) = serve_on_any(&cluster).await;
     let root = TestCaller::root(&cluster).at(follower);
     for node in 0..3 {
@@ -67,7 +67,7 @@ async fn the_receiving_node_computes_and_the_audit_record_names_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fresh_changes_take_effect_at_once_and_the_leader_decides_rejections() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let (leader, follower) = serve_on_any(&cluster).await;
     let root = TestCaller::root(&cluster).at(leader);
     // A follower learns of a change some milliseconds after the leader has acknowledged it.
@@ -90,7 +90,7 @@ async fn fresh_changes_take_effect_at_once_and_the_leader_decides_rejections() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn limits_count_the_operations_of_all_nodes_together() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let (leader, follower) = serve_on_any(&cluster).await;
     let root = TestCaller::root(&cluster);
     root.key("default", json!({"name": "limited", "limits": {"uses": 3}})).await;
@@ -117,7 +117,7 @@ async fn limits_count_the_operations_of_all_nodes_together() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_with_a_failed_hsm_forwards() {
-    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::three_nodes() };
     let cluster = DevCluster::start(&options).await;
     let (leader, follower) = serve_on_any(&cluster).await;
     let tokens = &cluster.nodes[follower].hsm.as_ref().unwrap().tokens_dir;
@@ -137,7 +137,7 @@ async fn a_follower_with_a_failed_hsm_forwards() {
 /// A member that has no caller's credential must not be able to write records in a caller's name.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let (leader, follower) = serve_on_any(&cluster).await;
     let root = TestCaller::root(&cluster);
     let other = root.mint("default", &["user"]).await.ok();

@@ -18,7 +18,7 @@ use crate::e2e::support::{clients, figure, size};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
     const PERIOD_MS: u64 = 1_000;
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     let stop = AtomicBool::new(false);
     create(&client, json!({"name": "k", "rotation": {"period": "1s"}})).await;
@@ -81,7 +81,7 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_usage_limit_is_exact() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     let limit = size("CHAOS_USES", 500);
     let served = AtomicUsize::new(0);
@@ -131,8 +131,7 @@ async fn a_usage_limit_is_exact() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_works_only_within_its_validity_period() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     let now = now_ms();
     let [from, to, end] = [1_000, 4_000, 4_500].map(|ahead| wire::Time(now + ahead));
@@ -176,8 +175,7 @@ async fn names(client: &Client, query: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_are_filtered_and_ordered_among_many_keys() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     let count = size("CHAOS_KEYS", 2_100);
     // Send no idempotency keys, because their number per principal is limited.

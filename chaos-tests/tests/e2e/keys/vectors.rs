@@ -169,8 +169,7 @@ async fn check_vector(client: &Client, vector: &Vector) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imported_keys_give_the_answers_of_wycheproof() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let families = [
         ("HMAC", macs as fn(&mut Vec<Vector>)),
         ("AES-KWP", wrapped_keys),

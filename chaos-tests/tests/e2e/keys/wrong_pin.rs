@@ -22,7 +22,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
     let mut cluster =
-        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
+        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::three_nodes() })
+            .await;
     let nodes = 0..cluster.nodes.len();
     let mut random = Random::new(Random::seed());
     let mut right = Vec::new();

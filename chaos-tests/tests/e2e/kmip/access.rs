@@ -70,7 +70,7 @@ fn flag(name: &str, value: bool) -> Item {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_in_one_protocol_applies_to_the_other_at_once() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     for node in 0..cluster.nodes.len() {
         let mut client = TestClient::new(&cluster, node).await;
@@ -107,7 +107,7 @@ async fn a_change_in_one_protocol_applies_to_the_other_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_certificate_loses_its_connections_and_a_renewed_one_keeps_the_objects() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let mut clients = vec![TestClient::new(&cluster, 0).await];
     let id = clients[0].create_active([]).await;
     let registered = clients[0].registered.clone();

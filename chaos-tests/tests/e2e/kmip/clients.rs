@@ -11,7 +11,7 @@ use crate::e2e::support::metrics;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pykmip_and_pymongocrypt_pass_against_each_node() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let addresses: Vec<_> =
         cluster.nodes.iter().map(|it| it.kmip_address.clone().unwrap()).collect();
     let mut tests = Command::new("sh");

@@ -9,7 +9,7 @@ use crate::e2e::support::callers::{TestCaller, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_certificates_and_machines_keep_their_names() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     let mut old = TestClient::new(&cluster, 0).await;
     let machine = old.principal().to_owned();

@@ -92,7 +92,7 @@ impl Load {
 async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let keys = size("CHAOS_KEYS", 300);
     let flips = size("CHAOS_FLIPS", 16);
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let scratch = tempfile::tempdir().expect("a folder");
     let scratch_path = |name: &str| scratch.path().join(name);
     let identity = scratch_path("identity");
@@ -194,8 +194,7 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_age_tool_decrypts_a_backup() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     // The backup must be longer than one 64 KiB chunk of the age format.
     let load = Load::start(&cluster.client(), 8, 300);
     until("keys", Duration::from_mins(10), || load.created() == 300).await;

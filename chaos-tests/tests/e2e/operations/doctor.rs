@@ -75,7 +75,7 @@ fn read(cluster: &DevCluster, file: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_fixes_make_a_new_cluster_fit_for_production() {
-    let options = ClusterOptions { zones: &["a", "b", "c"], ..ClusterOptions::default() };
+    let options = ClusterOptions { zones: &["a", "b", "c"], ..ClusterOptions::three_nodes() };
     let mut cluster = DevCluster::start(&options).await;
     fs::copy(&cluster.operator_key, cluster.folder().join("operator.pem")).unwrap();
     // The first node serves the commands, and a follower must send its records to the leader.

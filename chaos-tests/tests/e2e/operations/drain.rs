@@ -24,7 +24,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_fails_no_request() {
     let rounds = size("CHAOS_ROUNDS", 1);
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let balancer = Balancer::start(&cluster);
     let load = Load::start(&cluster, &balancer, clients(16)).await;
     let mut drained = Duration::ZERO;
@@ -59,7 +59,7 @@ async fn a_rolling_restart_fails_no_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let down = (leader + 1) % 3;
     let draining = (leader + 2) % 3;

@@ -23,7 +23,7 @@ const INVALID_TOKEN_MESSAGE: &str =
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_join_under_load_and_lead() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let load_size = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), load_size, seed);
     let acknowledged = load.acknowledged.clone();
@@ -60,8 +60,7 @@ async fn nodes_join_under_load_and_lead() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invalid_join_token_is_rejected() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let new_node = cluster.start_joining_node("n2").await;
     let other = cluster.start_joining_node("n3").await;
     let valid = join_token(&cluster, &["--name", "n2"]).await;
@@ -103,8 +102,7 @@ async fn an_invalid_join_token_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_joins_and_an_unreachable_node_is_reported() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let learner = cluster.start_joining_node("n2").await;
     let token = join_token(&cluster, &["--name", "n2", "--role", "learner"]).await;
     let (joined, ()) = tokio::join!(learner.join(&cluster, &token), approve(&cluster, "n2"));

@@ -9,7 +9,7 @@ use crate::e2e::support::callers::{TestCaller, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_shown_and_accepted_by_name() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     cluster.make_leader(0).await;
     let root = TestCaller::root(&cluster);
     root.key("default", json!({"name": "k"})).await;

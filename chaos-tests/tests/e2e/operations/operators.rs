@@ -39,8 +39,7 @@ fn text(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_hand_over_and_two_of_three_admit() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let at = |name: &str| text(&cluster.folder().join(name));
     let old = text(&cluster.operator_key);
     let keys = ["alice", "bob", "carol"].map(&at);
@@ -91,8 +90,7 @@ async fn operators_hand_over_and_two_of_three_admit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ca_rotation_does_not_affect_clients_with_the_bundle() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let trusting = |ca: &str| -> Client {
         let node = &cluster.nodes[0];
         Client::builder([node.address.clone()])

@@ -21,7 +21,7 @@ use crate::e2e::support::{clients, figure, size, until};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_makes_a_new_cluster() {
     let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let mut load = Load::values(&cluster, clients(4), load_size, Random::seed());
     let acknowledged = load.acknowledged.clone();
     until("encrypts succeed", Duration::from_mins(10), || {

@@ -11,12 +11,8 @@ use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_kit_is_created_verified_and_removed() {
-    let cluster = DevCluster::start(&ClusterOptions {
-        nodes: 1,
-        hsm: Hsm::SoftHsm,
-        ..ClusterOptions::default()
-    })
-    .await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
     let out = cluster.folder().join("kit");
     let out_dir = text(&out);
     let operator = text(&cluster.operator_key);

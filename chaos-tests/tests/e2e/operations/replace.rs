@@ -19,7 +19,7 @@ use crate::e2e::support::{check_history, clients, count_lost, figure, size, unti
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_hsm_is_replaced_by_one_command() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), load_size, seed);
     let acknowledged = load.acknowledged.clone();
@@ -77,7 +77,7 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
 /// and replaces its old membership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_volume_joins_anew_without_an_operator() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let token = admitting_token(&cluster, 2).await;
     for node in [2, 2] {
         let old = cluster.nodes[node].id;

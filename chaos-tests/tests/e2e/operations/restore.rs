@@ -103,8 +103,7 @@ const LONG_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_without_a_kit_onto_softhsm_fails_cleanly() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let key = CreateKey { name: "k".into(), ..CreateKey::default() };
     cluster.client().create_key(&key).await.expect("created");
     let identity = cluster.folder().join("identity");
@@ -144,7 +143,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     let operator = scratch_path("operator.pem");
     let kit = scratch_path("kit");
 
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let client = cluster.client_with(Duration::from_secs(20));
     fs::copy(&cluster.operator_key, &operator).expect("the key is copied");
     let ok = async |arguments: &[&str]| succeeded(&cluster.run_cli(arguments).await);

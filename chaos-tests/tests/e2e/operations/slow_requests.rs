@@ -89,7 +89,7 @@ async fn a_slow_disk_softhsm_or_link_and_a_paused_leader_are_named() {
     let options = ClusterOptions {
         hsm: Hsm::SoftHsm,
         network: PeerNetwork::Proxied,
-        ..ClusterOptions::default()
+        ..ClusterOptions::three_nodes()
     };
     let mut cluster = DevCluster::start(&options).await;
     let collector = Collector::start().await.unwrap();
@@ -242,7 +242,7 @@ async fn jaeger_receives_one_trace_from_two_nodes() {
     };
     eventually("Jaeger starts", async || get("services").is_object()).await;
 
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     for node in 0..3 {
         let section = format!("[traces]\nendpoint = 'http://{otlp}'\nsample = 1.0\n");
         cluster.reconfigure(node, |config| config + &section).await;

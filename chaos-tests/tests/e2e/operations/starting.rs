@@ -21,7 +21,7 @@ const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarting_member_rejects_clients_until_it_has_caught_up() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     while_opening_its_state(&mut cluster).await;
     while_looking_for_the_leader(&mut cluster).await;
 

@@ -24,7 +24,7 @@ const FAULTY: usize = 2;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_faulty_member_cannot_stop_the_cluster() {
     let mut cluster =
-        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::default() })
+        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::three_nodes() })
             .await;
     let faulty = FaultyMember::impersonate(&cluster, FAULTY).await;
     cluster.make_leader(0).await;

@@ -19,7 +19,7 @@ use crate::e2e::support::{figure, test_path};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kek_is_locked_into_every_token() {
-    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::three_nodes() };
     let cluster = DevCluster::start(&options).await;
     for node in &cluster.nodes {
         let hsm = node.hsm.as_ref().expect("the node uses SoftHSM");

@@ -29,7 +29,7 @@ async fn keys_are_erased_from_memory_on_softhsm() {
 
 async fn check_erasure(hsm: Hsm) {
     let count = size("CHAOS_KEYS", 12);
-    let options = ClusterOptions { hsm, ..ClusterOptions::default() };
+    let options = ClusterOptions { hsm, ..ClusterOptions::three_nodes() };
     let mut cluster = DevCluster::bootstrap(&options).await;
     let client = cluster.client();
     let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
@@ -126,7 +126,7 @@ async fn check_erasure(hsm: Hsm) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
-    let mut cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::bootstrap(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     let create = CreateKey { name: "k".into(), ..CreateKey::default() };
     let created = [client.create_key(&create).await.expect("created")];

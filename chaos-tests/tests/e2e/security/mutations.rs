@@ -23,7 +23,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 async fn no_mutation_harms_a_node() {
     let seed = Random::seed();
     let mut cluster =
-        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::default() })
+        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::three_nodes() })
             .await;
     let faulty = FaultyMember::impersonate(&cluster, 2).await;
     let create = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };

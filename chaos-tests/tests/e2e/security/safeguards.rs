@@ -18,7 +18,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sensitive_settings_need_operator_approval() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     a_shorter_destruction_delay_needs_signatures(&cluster).await;
     a_revoked_token_is_rejected_by_every_node(&cluster).await;
     extra_certificate_names_must_be_allowed(&mut cluster).await;

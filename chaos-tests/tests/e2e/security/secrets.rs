@@ -35,7 +35,7 @@ const MEANT_TO_HOLD_SECRETS: [&str; 6] =
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_written_down() {
-    let cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
+    let cluster = DevCluster::bootstrap(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     let name = "canary";
     let create = CreateKey { name: name.to_owned(), ..CreateKey::default() };
@@ -83,7 +83,7 @@ async fn no_key_is_written_down_or_sent_on_softhsm() {
 
 async fn search_for_keys(hsm: Hsm) {
     let options =
-        ClusterOptions { hsm, network: PeerNetwork::Recorded, ..ClusterOptions::default() };
+        ClusterOptions { hsm, network: PeerNetwork::Recorded, ..ClusterOptions::three_nodes() };
     let mut cluster = DevCluster::bootstrap(&options).await;
     let (api, client, addresses) = recorded_api(&cluster).await;
     let plaintext = b"what a caller says".to_vec();

@@ -22,7 +22,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_stop_nothing() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     for node in 0..3 {
         cluster.nodes[node].open_files = Some((256, 256));
         cluster.terminate(node);
@@ -70,8 +70,7 @@ async fn idle_connections_stop_nothing() {
 /// root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accepted_sockets_leave_the_low_descriptors_free() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.nodes[0].open_files = Some((100, 4096));
     cluster.terminate(0);
     cluster.restart(0).await;
@@ -90,8 +89,7 @@ async fn accepted_sockets_leave_the_low_descriptors_free() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_handles_file_descriptor_limits() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.nodes[0].open_files = Some((100, 100));
     cluster.terminate(0);
     cluster.respawn(0).await;

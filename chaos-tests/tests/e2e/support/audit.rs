@@ -83,8 +83,8 @@ fn command(cluster: &DevCluster, line: &str) -> Command {
 }
 
 /// Returns cluster options with audit log segments of only 256 records.
-pub(crate) fn small_segments() -> ClusterOptions {
-    ClusterOptions { segment_leaves: 256, ..ClusterOptions::default() }
+pub(crate) fn small_segments(nodes: usize) -> ClusterOptions {
+    ClusterOptions { nodes, segment_leaves: 256, ..ClusterOptions::default() }
 }
 
 /// Starts a cluster, creates key `k` and encrypts with it `count` times.

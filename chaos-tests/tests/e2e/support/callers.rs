@@ -18,7 +18,7 @@ pub(crate) const CLUSTER: &str = "(cluster)";
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn one_node(minting: Minting) -> DevCluster {
-    DevCluster::start(&ClusterOptions { nodes: 1, minting, ..ClusterOptions::default() }).await
+    DevCluster::start(&ClusterOptions { minting, ..ClusterOptions::default() }).await
 }
 
 /// Returns the API path prefix for a namespace, or for cluster scope.

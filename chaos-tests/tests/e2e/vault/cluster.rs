@@ -8,7 +8,7 @@ use crate::e2e::support::callers::{TestCaller, request, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_key_works_in_both_apis_and_is_revoked_in_both_at_once() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let root = TestCaller::root(&cluster);
     for node in 0..3 {
         let vault = VaultCaller::root(&cluster, node);
@@ -62,7 +62,7 @@ async fn one_key_works_in_both_apis_and_is_revoked_in_both_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_wait_for_an_election_and_kv_reads_never_get_a_server_error() {
-    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
     let third = (leader + 2) % 3;

@@ -77,8 +77,7 @@ async fn set_up_certificates(cluster: &mut DevCluster, folder: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
-    let mut cluster =
-        start_with_encrypts(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }, 1).await;
+    let mut cluster = start_with_encrypts(&ClusterOptions::default(), 1).await;
     let folder = cluster.folder().to_owned();
     set_up_certificates(&mut cluster, &folder).await;
     let (Receivers { http, .. }, _running) = Receivers::start(&folder).await;

@@ -20,8 +20,7 @@ impl CliFixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_accept_or_explain_everyday_input() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let root = TestCaller::root(&cluster);
     let fixture = CliFixture { cluster, folder: tempfile::tempdir().unwrap() };
     fixture.prints("key create orders --rotation-period 1y", "365d").await;

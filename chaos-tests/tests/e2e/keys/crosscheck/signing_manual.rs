@@ -23,8 +23,7 @@ async fn shell(cluster: &DevCluster, script: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_manual_works_and_likely_mistakes_get_a_warning() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let blocks = MANUAL.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     // Skip lines that call the shell function `api`, which a different manual page defines.
     let lines: Vec<_> =

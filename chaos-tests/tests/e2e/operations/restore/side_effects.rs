@@ -40,8 +40,7 @@ pub(crate) async fn restore(cluster: &mut DevCluster, options: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_keeps_pinned_keys_and_later_compromises() {
-    let mut cluster =
-        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     create_keys(&cluster);
     run_cli(&cluster, "key create leaked", 0);
     run_cli(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
@@ -80,8 +79,7 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_archives_older_than_the_backup_are_partly_restored() {
     for (count, partial) in [(20, 0), (300, 256)] {
-        let mut cluster =
-            start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, count).await;
+        let mut cluster = start_with_encrypts(&small_segments(1), count).await;
         run_cli(&cluster, "key create archived", 0);
         let recipient = new_recipient(&cluster);
         let backups = cluster.folder().join("backups");
