@@ -80,7 +80,8 @@ async fn flood() -> ThresholdResult {
 }
 
 async fn start() -> DevCluster {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let _: Value = target(&cluster).post_json("/v1/keys", &json!({"name": "bench"})).await;
     cluster
 }

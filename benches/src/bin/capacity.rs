@@ -51,7 +51,8 @@ impl RoleCosts {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let leader = cluster.leader().await;
     let at_leader = target(&cluster).only(leader);
     let mut at_followers = target(&cluster);

@@ -23,7 +23,8 @@ const LIVE_PAGES: [(&str, u64); 3] = [("/ui/", 10), ("/ui/audit?live=on", 2), ("
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let target = target(&cluster);
     let keys = env_or("CONSOLE_KEYS", 100);
     let encrypt = |target: &LoadTarget, key: &str| {

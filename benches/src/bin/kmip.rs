@@ -27,7 +27,8 @@ struct Client {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let addresses: Vec<_> = cluster.nodes.iter().filter_map(|it| it.kmip_address.clone()).collect();
     let identity = Identity::of_dev_cluster(&cluster.ca).expect("`dev` wrote the files");
     let server = PyKmipServer::start(&cluster.ca).await;

@@ -29,7 +29,8 @@ async fn main() -> ExitCode {
     if std::env::var_os(IS_CHILD).is_some() {
         return measure().await;
     }
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let leader = &cluster.nodes[cluster.leader().await].address;
     let mut child = Command::new(std::env::current_exe().expect("the benchmark has a path"));
     child.env(IS_CHILD, "1").env("STRONGROOM_ADDR", leader);

@@ -22,7 +22,8 @@ const ROUNDS_FULL: usize = 5;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let [native, mut vault, mut aws] = [(); 3].map(|()| target(&cluster));
     let socket = |url: &Option<String>| url.as_ref()?.strip_prefix("https://")?.parse().ok();
     vault.addresses = cluster.nodes.iter().filter_map(|node| socket(&node.vault_address)).collect();

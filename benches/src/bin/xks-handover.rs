@@ -24,7 +24,8 @@ const TRANSFERS_FULL: usize = 10;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let client = cluster.client();
     let key = json!({"name": "external", "algorithm": Algorithm::Aes256Raw});
     let key: CreateKey = serde_json::from_value(key).expect("a request");
