@@ -9,12 +9,14 @@
 pub mod access;
 pub mod callgrind;
 pub mod chart;
+pub mod child;
 pub mod cluster;
 pub mod cpu;
 pub mod etcd;
 pub mod load;
 pub mod memory;
 mod process;
+pub mod projection;
 pub mod pykmip;
 pub mod replica;
 pub mod report;

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Instant;
 
 use chaos_tests::joining_node::NodeFiles;
@@ -19,6 +18,8 @@ use hsm::{KekId, PinSource, Pkcs11Config, PoolOptions, RejectedPinPolicy, Slot, 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::child;
+
 const NODE: &str = "raw";
 const IV_BYTES: usize = 12;
 
@@ -29,8 +30,7 @@ const IV_BYTES: usize = 12;
 ///
 /// Panics if the child fails.
 pub fn run_phase(node_files: &NodeFiles, phase: &str) -> String {
-    let mut command =
-        Command::new(std::env::current_exe().expect("the executable's path is known"));
+    let mut command = child::command();
     command.arg(phase).arg(&node_files.folder);
     if let Some(token) = &node_files.hsm {
         command.arg(&token.module).arg(&token.token_label);
@@ -69,7 +69,7 @@ impl BenchToken {
     /// Parses the phase name and the HSM token from a child process's arguments. Returns `None` in
     /// the parent process.
     pub fn from_args() -> Option<(String, Self)> {
-        let mut args = std::env::args().skip(1);
+        let mut args = child::arguments();
         let phase = args.next()?;
         let folder = args.next()?.into();
         let pkcs11 = args.next().zip(args.next()).map(|(module, label)| (module.into(), label));

@@ -9,21 +9,18 @@ fn capacity_reports_its_figures() {
         "encrypt with aes-256-gcm: leader's CPU time, any to leader",
         "sign with rsa-2048, any: projected requests/s per core on 3, 5, 7 machines",
     ];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_capacity")), &figures);
+    assert_reports(&mut benchmark("capacity"), &figures);
 }
 
 #[test]
 fn kmip_reports_its_figures() {
-    assert_reports(
-        &mut Command::new(env!("CARGO_BIN_EXE_kmip")),
-        &["Get/s, ratio", "Locate by name: ms"],
-    );
+    assert_reports(&mut benchmark("kmip"), &["Get/s, ratio", "Locate by name: ms"]);
 }
 
 #[test]
 fn pkcs11_reports_its_figures() {
     let figures = ["ecdsa-p256: library over API", "stripped library: bytes"];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_pkcs11")), &figures);
+    assert_reports(&mut benchmark("pkcs11"), &figures);
 }
 
 #[test]
@@ -32,19 +29,19 @@ fn issuing_reports_its_figures_beside_vault() {
         "3 nodes: rate relative to Vault",
         "bytes of a snapshot before and after the certificates",
     ];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_issuing")), &figures);
+    assert_reports(&mut benchmark("issuing"), &figures);
 }
 
 #[test]
 fn xks_handover_reports_its_figures() {
     let figures = ["transfers, calls, failures", "median and slowest call: ms"];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_xks-handover")), &figures);
+    assert_reports(&mut benchmark("xks-handover"), &figures);
 }
 
 #[test]
 fn protocol_cost_reports_its_figures() {
     assert_reports(
-        &mut Command::new(env!("CARGO_BIN_EXE_protocol-cost")),
+        &mut benchmark("protocol-cost"),
         &[
             "CPU per request, Vault API over native API",
             "CPU per request, AWS KMS API over native API",
@@ -62,10 +59,7 @@ fn latency_reports_its_figures_beside_vault() {
         "1 against 1, encrypt, 1 caller: median relative to Vault",
         "3 against 3, create, 64 callers: CPU time relative to Vault",
     ];
-    assert_reports(
-        Command::new(env!("CARGO_BIN_EXE_latency")).env("BENCH_OUTPUT", output.path()),
-        &figures,
-    );
+    assert_reports(benchmark("latency").env("BENCH_OUTPUT", output.path()), &figures);
     assert!(std::fs::read_to_string(output.path().join("latency.svg")).unwrap().contains("Vault"));
 }
 
@@ -79,7 +73,7 @@ fn access_cost_reports_its_figures() {
         "401 at the leader: median us of an unknown token, of a wrong secret",
         "401 at the follower: median us of an unknown token, of a wrong secret",
     ];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_access-cost")), &figures);
+    assert_reports(&mut benchmark("access-cost"), &figures);
 }
 
 /// Smoke-tests the benchmark with many principals, which has its own assertions on who may encrypt
@@ -87,28 +81,25 @@ fn access_cost_reports_its_figures() {
 #[test]
 fn access_scale_reports_its_figures() {
     let figures = ["from the start after a kill to the first encryption", "resident MiB at most"];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_access-scale")), &figures);
+    assert_reports(&mut benchmark("access-scale"), &figures);
 }
 
 #[test]
 fn past_access_reports_its_figures() {
-    assert_reports(
-        &mut Command::new(env!("CARGO_BIN_EXE_past_access")),
-        &["who could use one key: s"],
-    );
+    assert_reports(&mut benchmark("past_access"), &["who could use one key: s"]);
 }
 
 #[test]
 fn console_reports_its_figures() {
     let figures =
         ["overview: ms", "evidence report: s", "Encrypt/s with three live pages open, ratio"];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_console")), &figures);
+    assert_reports(&mut benchmark("console"), &figures);
 }
 
 #[test]
 fn large_node_reports_its_figures() {
     let figures = ["this build: start to first decryption, s", "restore: peak MiB"];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_large-node")), &figures);
+    assert_reports(&mut benchmark("large-node"), &figures);
 }
 
 #[test]
@@ -118,7 +109,13 @@ fn sites_measures_every_layout() {
         "two sites and an arbiter, one site lost, steady 200/s: median ms",
         "leader's site silent while the other site lags: s until encryption resumes",
     ];
-    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_sites")), &figures);
+    assert_reports(&mut benchmark("sites"), &figures);
+}
+
+fn benchmark(name: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-bench"));
+    command.arg(name);
+    command
 }
 
 fn assert_reports(measurement: &mut Command, figures: &[&str]) {

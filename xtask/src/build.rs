@@ -32,11 +32,11 @@ pub(crate) fn build_pkcs11_library(profile: &str) -> Outcome<(&'static str, Path
     Ok(("STRONGROOM_PKCS11_MODULE", library))
 }
 
-/// Builds a benchmark binary and returns its path. This is used instead of `cargo run`, which would
+/// Builds `strongroom-bench` and returns its path. This is used instead of `cargo run`, which would
 /// enable different dependency features than the server build and so recompile everything.
-pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {
-    run(&mut cargo(&["build", "--workspace", "--bin", name, "--release"]))?;
-    Ok(target_directory()?.join("release").join(name))
+pub(crate) fn build_bench() -> Outcome<PathBuf> {
+    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom-bench", "--release"]))?;
+    Ok(target_directory()?.join("release/strongroom-bench"))
 }
 
 /// The output of `cargo metadata` for the workspace's own crates.

@@ -173,7 +173,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     let mut figures = Vec::new();
     let mut counts = Counts::default();
     let mut command = match measurement.cargo.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["run", "--release", "-p", "benches", "--bin", bench] => program(build_bench(bench)?, &[]),
+        ["run", "--release", "-p", "benches", "--", bench] => program(build_bench()?, &[bench]),
         ref words => cargo(words),
     };
     command.envs(&measurement.sizes).env("BENCH_OUTPUT", out);

@@ -21,7 +21,7 @@ const HOST: &str = "127.0.0.1";
 const ROUNDS_FULL: usize = 5;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let [native, mut vault, mut aws] = [(); 3].map(|()| target(&cluster));

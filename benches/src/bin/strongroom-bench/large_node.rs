@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STEP_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let keys = env_or("LARGE_KEYS", 100);
     let previous =
         std::env::var_os("LARGE_PREVIOUS").filter(|path| !path.is_empty()).map(PathBuf::from);

@@ -25,7 +25,7 @@ const POLICIES: usize = 50;
 const ENCRYPT: &str = "/v1/keys/cards/encrypt";
 
 #[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let count = env_or("HISTORY_PRINCIPALS", 50);
     let (cluster, tokens) = start_with_tokens(count).await;
     let client = &cluster.client_with(Duration::from_mins(2));

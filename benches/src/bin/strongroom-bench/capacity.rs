@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use benches::cluster::{env_or, target};
 use benches::load::{LoadTarget, Pacing, RoundResult, Workload};
+use benches::projection::RoleCosts;
 use benches::report::{Spread, micros_per_request, rate, report_thresholds};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use serde_json::{Value, json};
@@ -28,29 +29,8 @@ struct Rounds {
     computed: Vec<RoundResult>,
 }
 
-/// The CPU microseconds that one request takes in each role.
-#[derive(Clone, Copy)]
-struct RoleCosts {
-    leader: f64,
-    /// The additional time on the follower that received the request.
-    receiver: f64,
-    /// The time on every follower, for replicating the audit record.
-    replica: f64,
-}
-
-impl RoleCosts {
-    /// The requests per second for each core of a machine, if callers use the followers evenly and
-    /// the busiest node's CPU is the limit. The leader's time is assumed to grow by `replica` with
-    /// each follower beyond the measured two, because it must send that follower every record.
-    fn projected_rate(self, nodes: u32) -> f64 {
-        let followers = f64::from(nodes - 1);
-        let leader = self.leader + (followers - 2.0) * self.replica;
-        1e6 / leader.max(self.replica + self.receiver / followers)
-    }
-}
-
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let leader = cluster.leader().await;
@@ -132,23 +112,4 @@ fn print_figures(operation: &str, rounds: &Rounds, leader: usize) -> f64 {
     let ratio = Spread::from_ratios(computed, forwarded, on_leader);
     println!("FIGURE {operation}: leader's CPU time, any to leader = {}", ratio.format(3));
     ratio.median
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn projection_is_limited_by_the_busiest_node() {
-        let rates =
-            |costs: RoleCosts| [3, 5].map(|nodes| format!("{:.0}", costs.projected_rate(nodes)));
-        assert_eq!(
-            rates(RoleCosts { leader: 80.0, receiver: 20.0, replica: 10.0 }),
-            ["12500", "10000"]
-        );
-        assert_eq!(
-            rates(RoleCosts { leader: 20.0, receiver: 760.0, replica: 10.0 }),
-            ["2564", "5000"]
-        );
-    }
 }

@@ -26,7 +26,7 @@ struct Client {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let addresses: Vec<_> = cluster.nodes.iter().filter_map(|it| it.kmip_address.clone()).collect();

@@ -25,7 +25,7 @@ const KEK: KekId = KekId([7; 16]);
 const CALLERS: usize = 64;
 
 #[tokio::main]
-async fn main() {
+pub(crate) async fn main() {
     let keys = env_or("UNWRAP_KEYS", 2_000);
     let workers = usize::try_from(env_or("UNWRAP_WORKERS", 4)).expect("the count fits in usize");
     if let Some((phase, token)) = BenchToken::from_args() {

@@ -36,7 +36,7 @@ const SERVE_PEER: &str = "strongroom::server::peer_router::PeerRouter::route";
 const EXPORT_SPANS: &str = "outbound::traces::Collector::export";
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let rounds = env_or("BENCH_ROUNDS", 1_usize);
     let baseline = std::env::var_os("BENCH_BASELINE").filter(|path| !path.is_empty());
     let mut thresholds = Vec::new();

@@ -40,7 +40,7 @@ const ETCD_SYNCS: &[&str] = &[
 ];
 
 #[tokio::main]
-async fn main() {
+pub(crate) async fn main() {
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
     let rounds = env_or("BENCH_ROUNDS", 1);
     let connections = env_or("BENCH_CONNECTIONS", 64);

@@ -20,7 +20,7 @@ const ROUNDS_FULL: usize = 5;
 const SIGN: &str = "/v1/cas/root/profiles/web/sign";
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let mut params = rcgen::CertificateParams::new(["www.shop.example".into()]).expect("a name");
     params.distinguished_name.push(rcgen::DnType::CommonName, "www.shop.example");
     let key = rcgen::KeyPair::generate().expect("a key");

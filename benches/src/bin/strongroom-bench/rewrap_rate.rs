@@ -30,7 +30,7 @@ const NEW_KEK: KekId = KekId([2; 16]);
 const ROTATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main]
-async fn main() {
+pub(crate) async fn main() {
     let keys = env_or("REWRAP_KEYS", 2_000);
     let rounds = env_or("REWRAP_ROUNDS", 1);
     if let Some((phase, token)) = BenchToken::from_args() {

@@ -24,7 +24,7 @@ const ISSUERS: [&str; 2] = ["corp", "partner"];
 const PAGE: usize = 200;
 
 #[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let principals = env_or("SCALE_PRINCIPALS", 60);
     let keys = env_or("SCALE_KEYS", 90);
     assert!(keys >= principals, "each principal uses a key of its own");

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const TRANSFERS_FULL: usize = 10;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let client = cluster.client();

@@ -18,7 +18,7 @@ use wire::Bytes64;
 const CONNECTIONS: usize = 64;
 
 #[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     report_thresholds(&[measure_dead_webhook_cost().await, flood().await], true)
 }
 

@@ -22,7 +22,7 @@ const LOADS_PER_PAGE: usize = 11;
 const LIVE_PAGES: [(&str, u64); 3] = [("/ui/", 10), ("/ui/audit?live=on", 2), ("/ui/cluster", 2)];
 
 #[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let target = target(&cluster);

@@ -40,7 +40,7 @@ enum AadCondition {
 }
 
 #[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     let principals = env_or("BENCH_PRINCIPALS", TEAMS);
     let (by_label, _) =
         measure_policy_cost("source and label, one node", 1, principals, AadCondition::Any).await;

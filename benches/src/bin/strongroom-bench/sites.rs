@@ -38,7 +38,7 @@ const LEADER_SITE: &[usize] = &[0, 1];
 const OTHER_SITE: &[usize] = &[2, 3];
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 1)]
-async fn main() -> Outcome<ExitCode> {
+pub(crate) async fn main() -> Outcome<ExitCode> {
     let rounds = env_or("BENCH_ROUNDS", 1_usize);
     let logs = tempfile::tempdir()?;
     let one_site =

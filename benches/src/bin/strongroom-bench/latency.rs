@@ -23,13 +23,13 @@ use benches::report::{
 use benches::vault::VaultCluster;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 
-use crate::subject::{Api, CONNECTIONS, Load, Operation, STEADY_RATES, Subject};
+use self::subject::{Api, CONNECTIONS, Load, Operation, STEADY_RATES, Subject};
 
 const FULL_SIZE_ROUNDS: usize = 7;
 
 // One thread is enough for the load, and leaves the servers more of the machine.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     println!("FIGURE disk sync: ms = {}", sync_ms().format(2));
     let rounds = env_or("BENCH_ROUNDS", 1);
     let thresholds = [compare(1, rounds).await, compare(3, rounds).await].concat();

@@ -9,11 +9,12 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use benches::child;
 use benches::cluster::env_or;
 use benches::memory::{disk_usage, resident_mib};
 use benches::replica::{
@@ -41,7 +42,7 @@ struct BenchParams {
 
 type Figures = BTreeMap<String, f64>;
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     let sizes = BenchParams {
         keys: env_or("LARGE_KEYS", 4_000),
         rotations: env_or("LARGE_ROTATIONS", 4_000),
@@ -49,7 +50,7 @@ fn main() -> ExitCode {
         pair_count: env_or("LARGE_PAIRS", 1),
         idle: env_or("LARGE_IDLE_SECONDS", 15),
     };
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> = child::arguments().collect();
     if let [marker, phase, dir] = &arguments[..]
         && marker == PHASE
     {
@@ -82,8 +83,7 @@ struct PhaseProcess(std::process::Child);
 
 impl PhaseProcess {
     fn start(phase: &str, dir: &Path) -> Self {
-        let program = std::env::current_exe().expect("the executable's path is known");
-        let mut command = Command::new(program);
+        let mut command = child::command();
         command.args([PHASE, phase]).arg(dir).stdout(Stdio::piped());
         Self(command.spawn().expect("this program runs"))
     }

@@ -25,14 +25,14 @@ const ROUNDS_FULL: usize = 5;
 const MESSAGE: [u8; 64] = [7; 64];
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+pub(crate) async fn main() -> ExitCode {
     if std::env::var_os(IS_CHILD).is_some() {
         return measure().await;
     }
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let leader = &cluster.nodes[cluster.leader().await].address;
-    let mut child = Command::new(std::env::current_exe().expect("the benchmark has a path"));
+    let mut child = benches::child::command();
     child.env(IS_CHILD, "1").env("STRONGROOM_ADDR", leader);
     child.env("STRONGROOM_CACERT", &cluster.ca).env("STRONGROOM_TOKEN", &cluster.token);
     if child.status().expect("the benchmark starts").success() {
