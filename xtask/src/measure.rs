@@ -194,6 +194,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
                 released::build(released::V0_1)?,
                 released::build(released::V0_2)?,
                 released::build(released::V0_3)?,
+                released::build(released::V0_4)?,
             ]),
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
