@@ -29,6 +29,9 @@ pub use credentials::login::LoginRequest;
 pub use credentials::recovery::RecoveryParameters;
 pub use credentials::token_lookup::{TokenInfo, TokenSelector};
 pub use grants::GrantFilter;
+// Only the tests use this export.
+#[doc(hidden)]
+pub use issuers::review_limiter::ReviewLimiter;
 pub use metrics::METRICS;
 pub use policies::document::{TranslatedPolicy, ValidatedPolicy};
 pub use service::{AccessOptions, AccessService, KubernetesApi, ListPage};

@@ -153,26 +153,3 @@ fn describe(
         last_used_at: last_used_at.map(render::time),
     })
 }
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn an_unclear_selection_never_means_all() {
-        for (body, reason) in [
-            (json!({}), "exactly one"),
-            (json!({"ids": []}), "exactly one"),
-            (json!({"all": true, "namespace": "team"}), "exactly one"),
-            (json!({"all": true, "ids": ["issuer:corp"]}), "exactly one"),
-            (json!({"namespace": ""}), "`namespace`"),
-            (json!({"ids": ["issuer:corp", "billing"]}), "token:ID"),
-            (json!({"ids": vec!["issuer:corp"; RESUMED_IDS_MAX + 1]}), "at most 50"),
-        ] {
-            let error = parse_selection(&serde_json::from_value(body).unwrap()).unwrap_err();
-            assert!(error.to_string().contains(reason), "{error}");
-        }
-    }
-}

@@ -18,7 +18,7 @@ const CONCURRENT_MAX: usize = 32;
 const CONCURRENT_PER_ADDRESS_MAX: usize = 4;
 
 #[derive(Debug)]
-pub(crate) struct ReviewLimiter {
+pub struct ReviewLimiter {
     all: Semaphore,
     /// Per-address concurrency limits, indexed by one byte of the client address's hash.
     queues: Vec<Semaphore>,
@@ -70,7 +70,8 @@ impl ReviewLimiter {
         })
     }
 
-    pub(super) async fn acquire_for(
+    /// Waits for the permits of one review. Returns `None` if the deadline passes first.
+    pub async fn acquire_for(
         &self,
         source: Option<IpAddr>,
         deadline: Instant,
@@ -83,25 +84,5 @@ impl ReviewLimiter {
 
     fn queue(&self, source: Option<IpAddr>) -> &Semaphore {
         &self.queues[usize::from(self.hash.hash_one(source).to_le_bytes()[0])]
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn one_address_cannot_take_all_permits() {
-        let reviews = ReviewLimiter::default();
-        let now = Instant::now();
-        let address = |number: u8| Some(IpAddr::from([10, 0, 0, number]));
-        let mut permits = Vec::new();
-        while let Some(permit) = reviews.acquire_for(address(0), now).await {
-            permits.push(permit);
-        }
-        assert_eq!(permits.len(), CONCURRENT_PER_ADDRESS_MAX);
-        let mut others = (1..=u8::MAX).map(address);
-        let other = others.find(|it| reviews.queue(*it).available_permits() > 0).unwrap();
-        assert!(reviews.acquire_for(other, now).await.is_some());
     }
 }

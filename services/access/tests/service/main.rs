@@ -11,5 +11,7 @@ mod namespaces;
 mod past_access;
 mod past_access_property;
 mod policies;
+mod restored;
+mod review_limiter;
 mod support;
 mod tokens;

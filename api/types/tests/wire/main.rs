@@ -1,5 +1,11 @@
 //! Tests the JSON encoding of the API's requests and responses.
 
+mod body;
+mod distinct;
+mod extended;
+mod problem;
+mod recipient;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
