@@ -14,6 +14,8 @@ mod operators;
 mod pinned;
 mod settings;
 pub mod signature;
+#[cfg(test)]
+mod tests;
 
 pub use encoding::{RecordDecodeError, decode, decode_first, encode};
 pub use fingerprint::fingerprint;

@@ -37,6 +37,8 @@ mod metadata;
 mod recover;
 mod segment;
 mod tail;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 pub use entry::{Entry, LogOwner, LogState, Options, PurgePoint, RecoveredLog, Stats};

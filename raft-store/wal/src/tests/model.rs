@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::mpsc;
 
 use proptest::prelude::*;
-use wal::fault::Random;
-use wal::{Entry, Log, PurgePoint, WriteError};
 
-use crate::entry;
+use super::entry;
+use crate::fault::Random;
+use crate::{Entry, Log, PurgePoint, WriteError};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
@@ -145,7 +145,7 @@ pub(crate) type Outcome = (usize, Result<(), WriteError>);
 
 pub(crate) fn request(log: &Log, change: Change, number: usize, outcomes: &mpsc::Sender<Outcome>) {
     let outcomes = outcomes.clone();
-    let done: wal::WriteCallback = Box::new(move |outcome| {
+    let done: crate::WriteCallback = Box::new(move |outcome| {
         let _ = outcomes.send((number, outcome));
     });
     match change {

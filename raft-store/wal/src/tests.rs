@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use wal::fault::FaultFiles;
-use wal::{Entry, Files, LogOwner, Options};
+use crate::fault::FaultFiles;
+use crate::{Entry, Files, LogOwner, Options};
 
 const IDENTITY: LogOwner = LogOwner { cluster: [7; 16], node: 3 };
 const HOUR: Duration = Duration::from_hours(1);

@@ -2,8 +2,9 @@
 
 use crypto::sign::OperatorKey;
 use model_types::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
-use trust::signature::{ARBITER, GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
-use trust::{
+
+use crate::signature::{ARBITER, GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
+use crate::{
     AdmissionGrant, GrantStatement, KitStatement, MemberStatement, Operators, StatementError,
     TrustRoot, Voucher, encode, identify_signers,
 };

@@ -3,11 +3,10 @@
 
 use std::path::Path;
 
-use wal::fault::FaultFiles;
-use wal::{Files, Log, LogOwner, OpenError, Options, PurgePoint};
-
-use crate::model::{Change, LogModel, write_and_wait};
-use crate::{HOUR, IDENTITY, dir, entry, options};
+use super::model::{Change, LogModel, write_and_wait};
+use super::{HOUR, IDENTITY, dir, entry, options};
+use crate::fault::FaultFiles;
+use crate::{Files, Log, LogOwner, OpenError, Options, PurgePoint};
 
 /// Builds a log that has purged, recycled, truncated and full segments.
 fn sample_log() -> (FaultFiles, Log) {
@@ -173,5 +172,5 @@ fn an_entry_damaged_while_the_log_is_open_is_not_read() {
         let file = disk.open(&path).unwrap();
         file.write_all_at(&vec![0; bytes.len() - 128], 128).unwrap();
     }
-    assert!(matches!(log.read(17..=18), Err(wal::ReadError::Damaged { index: 17 })));
+    assert!(matches!(log.read(17..=18), Err(crate::ReadError::Damaged { index: 17 })));
 }

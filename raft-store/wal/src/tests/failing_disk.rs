@@ -3,11 +3,10 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use wal::fault::{Failure, FaultFiles, Random, Unsynced};
-use wal::{Log, RecoveredLog, WriteError};
-
-use crate::model::{Change, LogModel, Outcome, Step, history, request, write_and_wait};
-use crate::{HOUR, dir, entry, options};
+use super::model::{Change, LogModel, Outcome, Step, history, request, write_and_wait};
+use super::{HOUR, dir, entry, options};
+use crate::fault::{Failure, FaultFiles, Random, Unsynced};
+use crate::{Log, RecoveredLog, WriteError};
 
 /// The writes that a test run submitted before the simulated crash.
 struct RunRecord {

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use clap::{CommandFactory, Parser};
-use cli::{Command, GlobalOptions};
 use crypto::backup::Identities;
 use crypto::sign::{MEMBER, OperatorKey, OperatorPublic};
 use http_body_util::combinators::BoxBody;
@@ -23,6 +22,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use wire::{Bytes64, Code, Problem};
+
+use crate::{Command, GlobalOptions};
 
 /// The top-level argument parser, mirroring the one in the `strongroom` binary.
 #[derive(Debug, Parser)]
@@ -97,7 +98,7 @@ impl MockNode {
 
 async fn run<'a>(arguments: impl Iterator<Item = &'a &'a str>) -> ExitCode {
     let Cli { global, command } = Cli::try_parse_from(arguments).unwrap();
-    cli::run(command, global).await
+    crate::run(command, global).await
 }
 
 #[track_caller]
@@ -305,7 +306,7 @@ async fn exit_codes_distinguish_failure_kinds() {
     let wrong = ["strongroom", "--addr", "http://plain", "--cacert", &ca, "status"];
     assert_exit_code(run(wrong.iter()).await, 1);
     let usage = Cli::try_parse_from(["strongroom", "key", "create"]).unwrap_err();
-    assert_exit_code(cli::usage(&usage), 1);
+    assert_exit_code(crate::usage(&usage), 1);
 }
 
 #[test]

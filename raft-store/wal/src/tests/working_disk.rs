@@ -4,11 +4,11 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
-use wal::fault::{FaultFiles, Operation, Unsynced};
-use wal::{Entry, Log, OpenError, Options, PurgePoint, WriteError};
 
-use crate::model::{Change, LogModel, Step, history, request, step, write_and_wait};
-use crate::{HOUR, IDENTITY, dir, entry, options};
+use super::model::{Change, LogModel, Step, history, request, step, write_and_wait};
+use super::{HOUR, IDENTITY, dir, entry, options};
+use crate::fault::{FaultFiles, Operation, Unsynced};
+use crate::{Entry, Log, OpenError, Options, PurgePoint, WriteError};
 
 fn assert_matches_model(steps: &[Step], reopen: impl Fn(Option<Log>) -> Log) {
     let mut log = reopen(None);
