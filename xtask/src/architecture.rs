@@ -2,6 +2,7 @@
 
 mod definitions;
 mod dependencies;
+mod disabled_tests;
 mod finding;
 mod pages;
 mod string_errors;
@@ -26,6 +27,9 @@ pub(crate) fn check() -> Outcome {
         let text = fs::read_to_string(root().join(file))?;
         findings.extend(string_errors::findings(file, &text));
         sources.insert(file.clone(), text);
+    }
+    for target in disabled_tests::targets()? {
+        findings.extend(disabled_tests::findings(&target, &sources));
     }
     let scripts = with_extension("py").map(|file| fs::read_to_string(root().join(file)));
     let scripts = scripts.collect::<Result<Vec<_>, _>>()?;
