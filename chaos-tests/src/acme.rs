@@ -11,8 +11,9 @@ use wire::CreatedAcmeBinding;
 
 use crate::issuer::{Signer, encoded};
 
+/// A request that got no response, or an unexpected one.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AcmeError {
+pub enum AcmeError {
     #[error(transparent)]
     Request(#[from] client::Error),
     #[error("the response was {0}: {1}")]
@@ -27,7 +28,7 @@ impl AcmeError {
 
 /// A registered account. Each method takes a client that is pinned to one node.
 #[derive(Debug)]
-pub(crate) struct Account {
+pub struct Account {
     key: Signer,
     /// The key id of the external account binding (RFC 8555, section 7.3.4). Every URL contains it.
     binding: String,
@@ -36,10 +37,8 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    pub(crate) async fn register(
-        node: &Client,
-        binding: CreatedAcmeBinding,
-    ) -> Result<Self, AcmeError> {
+    /// Creates an account with a new key.
+    pub async fn register(node: &Client, binding: CreatedAcmeBinding) -> Result<Self, AcmeError> {
         let key = Signer::es256("");
         let mut account = Self { key, binding: binding.kid, url: None };
         let secret = URL_SAFE_NO_PAD.decode(binding.hmac_key.expose()).unwrap_or_default();
@@ -56,12 +55,7 @@ impl Account {
     }
 
     /// Orders a certificate for one name, and returns its chain in PEM.
-    pub(crate) async fn order(
-        &self,
-        node: &Client,
-        name: &str,
-        csr: &[u8],
-    ) -> Result<String, AcmeError> {
+    pub async fn order(&self, node: &Client, name: &str, csr: &[u8]) -> Result<String, AcmeError> {
         let order = json!({"identifiers": [{"type": "dns", "value": name}]});
         let location = header(&self.post(node, "new-order", &order).await?, "location")?;
         let id = location.rsplit('/').next().unwrap_or_default();

@@ -7,7 +7,7 @@
 
 #![forbid(unsafe_code)]
 
-mod acme;
+pub mod acme;
 pub mod aws;
 pub mod bad_disk;
 pub mod checks;

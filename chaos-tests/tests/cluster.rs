@@ -17,6 +17,7 @@ mod e2e {
     mod console;
     mod deployment;
     mod faults;
+    mod forwarding;
     mod guards;
     mod interfaces;
     mod keys;

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use chaos_tests::checks::{Verdict, linearizability, revocation};
-use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::{Action, History, Outcome};
 use chaos_tests::workload::{Load, Value, WorkloadTarget};
 use model_types::LongWait;
@@ -38,6 +38,13 @@ pub(crate) fn long_wait(seconds: u64) -> Duration {
 
 pub(crate) fn clients(small: usize) -> u32 {
     u32::try_from(size("CHAOS_CLIENTS", small)).expect("the count fits in u32")
+}
+
+/// Starts three nodes, and returns the cluster and the index of a follower.
+pub(crate) async fn start_with_follower() -> (DevCluster, usize) {
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+    let follower = (cluster.leader().await + 1) % cluster.nodes.len();
+    (cluster, follower)
 }
 
 /// Removes trailing zero bytes. A preallocated Raft log file ends in up to 64 MiB of them, so for

@@ -28,7 +28,7 @@ use tonic::{Code, Status};
 use crate::e2e::support::audit::each_entry;
 use crate::e2e::support::callers::TestCaller;
 use crate::e2e::support::keys::{HELLO, bytes, create, post};
-use crate::e2e::support::{figure, until};
+use crate::e2e::support::{figure, start_with_follower, until};
 
 const SEED: [u8; 32] = [7; 32];
 const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
@@ -44,12 +44,17 @@ struct RunningProvider {
 impl RunningProvider {
     /// Starts a provider for the key `etcd`. `option` says what kind of credential it gets.
     fn start(cluster: &DevCluster, option: &str, credential: &str) -> Self {
+        Self::start_at(cluster, &cluster.client().addresses().join(","), option, credential)
+    }
+
+    /// Like `start`, for a provider that knows only these comma-separated addresses.
+    fn start_at(cluster: &DevCluster, addresses: &str, option: &str, credential: &str) -> Self {
         let folder = TempDir::new().unwrap();
         let monitoring = reserve_address().to_string();
         fs::write(folder.path().join("credential"), credential).unwrap();
         let mut command = Command::new(binary());
         command.args(["k8s-kms", "--socket", "kms.sock", "--key", "etcd", option, "credential"]);
-        command.args(["--listen", &monitoring, "--addr", &cluster.client().addresses().join(",")]);
+        command.args(["--listen", &monitoring, "--addr", addresses]);
         command.arg("--cacert").arg(&cluster.ca).current_dir(&folder).env_clear();
         Self { process: command.kill_on_drop(true).spawn().unwrap(), folder, monitoring }
     }
@@ -196,6 +201,17 @@ async fn the_provider_follows_the_key() {
 }
 
 #[tokio::test]
+async fn the_provider_works_through_a_follower() {
+    let (cluster, follower) = start_with_follower().await;
+    create(&cluster.client(), json!({"name": "etcd"})).await;
+    let address = &cluster.nodes[follower].address;
+    let provider = RunningProvider::start_at(&cluster, address, "--token-file", &cluster.token);
+    let kms = provider.connect(WAIT_TIMEOUT).await;
+    let encrypted = kms.encrypt_under(1).await;
+    assert_eq!(kms.decrypt(&encrypted).await.unwrap(), SEED);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_provider_does_not_start_with_unusable_options() {
     let folder = TempDir::new().unwrap();
     for (options, token, reason) in [
