@@ -27,7 +27,7 @@ impl ShellFixture {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         symlink(binary(), folder.path().join("strongroom")).unwrap();
-        Self { cluster: DevCluster::start(&ClusterOptions::three_nodes()).await, folder }
+        Self { cluster: DevCluster::start(&ClusterOptions::default()).await, folder }
     }
 
     fn write(&self, name: &str, text: impl AsRef<[u8]>) {
@@ -219,8 +219,9 @@ async fn a_session_is_saved_and_ends(fixture: &ShellFixture) {
     // any other address.
     let one = &fixture.cluster.nodes[0].address;
     fixture.caller(&format!("{login} --addr {one}; strongroom whoami --addr {one}"), 0).await;
+    let other = one.replace("127.0.0.1", "localhost");
     assert_contains_all(
-        &fixture.caller("strongroom whoami", 2).await,
+        &fixture.caller(&format!("strongroom whoami --addr {one},{other}"), 2).await,
         &["tip: set STRONGROOM_TOKEN"],
     );
     fixture

@@ -131,8 +131,8 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
 
 /// Starts a cluster and writes its audit log into its folder in every form. Also returns a
 /// checkpoint from before the exports.
-async fn export_in_every_form() -> (DevCluster, String) {
-    let cluster = start_with_encrypts(&ClusterOptions::three_nodes(), 600).await;
+async fn export_in_every_form(options: &ClusterOptions) -> (DevCluster, String) {
+    let cluster = start_with_encrypts(options, 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
     write("earlier", &earlier.replace('\n', "\r\n"));
@@ -153,14 +153,14 @@ async fn export_in_every_form() -> (DevCluster, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tlog_tiles_verifies_an_export() {
-    let (cluster, _) = export_in_every_form().await;
+    let (cluster, _) = export_in_every_form(&ClusterOptions::default()).await;
     let mut reader = Command::new(tool("STRONGROOM_TLOG_TILES"));
     assert!(reader.current_dir(cluster.folder()).status().unwrap().success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
-    let (cluster, earlier) = export_in_every_form().await;
+    let (cluster, earlier) = export_in_every_form(&ClusterOptions::three_nodes()).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     for export in ["log", "tiles", "sheet"] {
         let others = fs::metadata(cluster.folder().join(export)).unwrap().mode() & 0o077;

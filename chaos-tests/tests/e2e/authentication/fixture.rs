@@ -18,7 +18,7 @@ use wire::{Caller, CreateBinding, Issuer, PutIssuer, PutPolicy, Session, TokenRo
 /// The client timeout. It must exceed the 5 s that a node waits for an identity provider.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A three-node cluster with one key, `k`, for authentication tests.
+/// A cluster with one key, `k`, for authentication tests.
 pub(crate) struct AuthFixture {
     pub(crate) cluster: DevCluster,
     /// A client authenticated with the cluster's initial admin token.
@@ -58,8 +58,13 @@ impl<'a> From<&'a ClientCertificate> for TestCredential<'a> {
 }
 
 impl AuthFixture {
+    /// Starts three nodes, so that followers forward each credential too.
     pub(crate) async fn start() -> Self {
-        let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+        Self::start_with(&ClusterOptions::three_nodes()).await
+    }
+
+    pub(crate) async fn start_with(options: &ClusterOptions) -> Self {
+        let cluster = DevCluster::start(options).await;
         let admin = cluster.client_with(RESPONSE_TIMEOUT).with_deadline(RESPONSE_TIMEOUT);
         admin.create_key(&from_json(json!({"name": "k"}))).await.unwrap();
         let unauthenticated = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();
@@ -132,7 +137,8 @@ impl AuthFixture {
     pub(crate) async fn can_encrypt(&self, credential: impl Into<TestCredential<'_>>) -> bool {
         let responses = self.send_to_all(credential.into(), &encrypt()).await;
         let statuses: Vec<_> = responses.iter().map(|response| response.status.as_u16()).collect();
-        assert!(statuses == [200; 3] || statuses == [403; 3], "{statuses:?}");
+        let nodes = self.cluster.nodes.len();
+        assert!(statuses == vec![200; nodes] || statuses == vec![403; nodes], "{statuses:?}");
         statuses[0] == 200
     }
 

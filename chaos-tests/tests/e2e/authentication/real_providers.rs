@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use chaos_tests::dev_cluster::ClusterOptions;
 use chaos_tests::issuer::{AUDIENCE, blank};
 use chaos_tests::joining_node::{output_text, run};
 use chaos_tests::requirements::tool;
@@ -26,7 +27,7 @@ const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn login_works_with_third_party_identity_providers() {
     let modules = tool("STRONGROOM_IDP_MODULES");
-    let fixture = AuthFixture::start().await;
+    let fixture = AuthFixture::start_with(&ClusterOptions::default()).await;
     let scripts = copy_scripts(&fixture, &modules);
     let (mock, certified) = tokio::join!(
         ProviderProcess::start(&fixture, "mock", &ALGORITHMS),

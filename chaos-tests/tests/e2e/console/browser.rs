@@ -38,7 +38,7 @@ fn action_labels() -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_page_is_escaped_and_accessible() {
-    run_in_chromium("pages.test.js", &ClusterOptions::three_nodes()).await;
+    run_in_chromium("pages.test.js", &ClusterOptions::default()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
