@@ -141,6 +141,10 @@ async fn a_key_works_only_within_its_validity_period() {
     .await;
     while now_ms() < end.0 {
         drop(client.call::<Value>(encrypt()).await);
+        // Requests must be frequent only near the two ends of the period.
+        if now_ms().abs_diff(from.0).min(now_ms().abs_diff(to.0)) > 200 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
     eventually("it expires", async || get(&client, "k").await.unwrap()["state"] == "destroyed")
         .await;
