@@ -21,13 +21,14 @@ use trust::Operators;
 ///    registered client certificates; sign-in links; approvals.
 /// 6. Key names that can be used again; rotation schedules that do not restart; temporary AWS
 ///    credentials; eviction of old sessions; larger KMIP objects; arbiters, role changes and the
-///    preferred zone.
+///    preferred zone; certificate authorities and ACME; external key stores; purges; records of
+///    backups and drills; suspended credentials.
 ///
-/// Formats 1 to 5 are released, so their bytes and semantics must never change. Format 6 can grow
-/// until it is released.
+/// Formats 1 to 6 are released, so their bytes and semantics must never change. The first change
+/// that stores a new kind of data raises this constant to 7 and adds an item to the list.
 pub const FORMAT: u16 = 6;
 
-/// The state format that release 0.4 introduces.
+/// The state format that release 0.4 introduced.
 pub const FORMAT_6: u16 = 6;
 
 /// The oldest state format that this build supports. Every Raft log starts in this format and is

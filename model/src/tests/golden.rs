@@ -483,8 +483,8 @@ fn every_stored_field_and_variant_matches_the_golden_file() {
     suite.check(env!("CARGO_MANIFEST_DIR"), "types.txt");
 }
 
-/// A node of release 0.3 cannot decode a change or an action that was added later, so each must
-/// require format 6 or later.
+/// A node of release 0.4 cannot decode a change or an action that was added later, so each must
+/// require format 7 or later.
 #[test]
 fn nothing_is_added_to_the_released_formats() {
     let golden = std::fs::read_to_string(golden_path("types.txt")).expect("the file is there");
@@ -492,12 +492,12 @@ fn nothing_is_added_to_the_released_formats() {
         .lines()
         .filter_map(|line| line.strip_prefix("command ")?.split_once(' '))
         .map(|(_, bytes)| decode::<Command>(&hex::decode(bytes).unwrap()).unwrap().change)
-        .filter(|change| change.format() <= 5)
+        .filter(|change| change.format() <= 6)
         .map(|change| change.name())
         .collect();
-    assert_eq!(changes.len(), 123, "`format` must return 6 or more for a new change");
-    let actions = Action::ALL.iter().filter(|action| action.required_format() <= Some(5));
-    assert_eq!(actions.count(), 207, "`required_format` must return 6 or more for a new action");
+    assert_eq!(changes.len(), 152, "`format` must return 7 or more for a new change");
+    let actions = Action::ALL.iter().filter(|action| action.required_format() <= Some(6));
+    assert_eq!(actions.count(), 246, "`required_format` must return 7 or more for a new action");
 }
 
 #[test]
