@@ -14,10 +14,23 @@ use crate::{any, require_send};
 constant! { AAD_MAX: usize }
 fields! { AcceptExposure { reason: String } }
 fields! { AccessKey { id: String, name: String, access_key_id: String, principal: String, arn: String, roles:
-    Vec<Word<TokenRole>>, created_at: Time, expires_at: Option<Time>, last_used_at: Option<Time>; .. } }
+    Vec<Word<TokenRole>>, created_at: Time, expires_at: Option<Time>, last_used_at: Option<Time>, kind:
+    Option<Word<AccessKeyKind>>, keys: Option<Vec<String>>; .. } }
+variants! { AccessKeyKind: Kms Xks }
+constant! { AccessKeyKind::ALL: &'static [AccessKeyKind] }
+function! { AccessKeyKind::as_str: fn(AccessKeyKind) -> &'static str }
 fields! { AccessKeys { access_keys: Vec<AccessKey>, next_page_token: Option<String>; .. } }
+fields! { AccessPeriod { principal: String, name: Option<String>, from: Time, to: Time, through: String, given_by:
+    Option<String>, given_by_name: Option<String>, conditional: bool, used: Option<bool>; .. } }
+function! { AccessPeriod::used_in_words: fn(&AccessPeriod) -> &'static str }
 fields! { AccessRecord { leaf: u64, at: Time, principal: String, action: String, namespace: String, details:
     BTreeMap<String, String>; .. } }
+fields! { AccessTombstones { at: Time, valid: Vec<String>, revoked_principals: Vec<RevokePrincipal>,
+    refused_credentials: Vec<RefuseCredential>, revoked_certificates: Vec<RevokedCertificate>, next_page_token:
+    Option<String>; .. } }
+fields! { AcmeBinding { name: String, kid: String, dns_names: Vec<String>, principal: String, account: String,
+    created_at: Time; .. } }
+fields! { AcmeBindings { bindings: Vec<AcmeBinding>, next_page_token: Option<String>; .. } }
 fields! { ActionCount { namespace: String, key: Option<String>, action: String, succeeded: u64, failed: u64, items: u64,
     versions: BTreeSet<u32>, first_at: Time, last_at: Time, risk: Option<KeyRisk>; .. } }
 function! { ActionCount::add: fn(&mut ActionCount, &ActionCount) -> () }
@@ -55,9 +68,14 @@ function! { [T] Answer::<T>::One: fn(T) -> Answer<T> }
 fields! { Approval { id: String, state: Word<ApprovalState>, operation: String, namespace: Option<String>, keys:
     Vec<String>, request: StoredRequest, hash: String, requester: String, needed: u32, have: u32, approvals:
     Vec<ApprovalDecision>, created_at: Time, expires_at: Time, closed: Option<ApprovalDecision>, target_changed: bool,
-    may_approve: bool; .. } }
+    may_approve: bool, summary: String, parameters: Vec<ApprovalParameter>, reason: Option<String>, key_use:
+    Vec<ApprovalKeyUse>; .. } }
+function! { Approval::principals: fn(&Approval) -> _ }
 function! { Approval::returns_secret: fn(&Approval) -> bool }
 fields! { ApprovalDecision { principal: String, at: Time, comment: String, counts: bool; .. } }
+fields! { ApprovalKeyUse { key: String, key_id: String, uses: u64, last_used_at: Option<Time>, recent:
+    Option<RecentKeyUse>; .. } }
+fields! { ApprovalParameter { name: String, value: String; .. } }
 fields! { ApprovalRule { id: String, scope: String, operations: Vec<String>, covers: Vec<String>, approvals: u32, from:
     Approvers, expires_after: Span, exempt: Vec<Exemption>, revision: u64; .. } }
 fields! { ApprovalRules { approval_rules: Vec<ApprovalRule>; .. } }
@@ -78,6 +96,7 @@ fields! { AuditEntry { leaf: u64, bytes: Bytes64, operation: String, attempt: u3
     source: String, edge: u64, aad: Option<String>, decided_at: Time, again: Option<u64>, details: BTreeMap<String,
     String>; .. } }
 constant! { AuditEntry::UNKNOWN: &str }
+function! { AuditEntry::node_in_detail: fn(&AuditEntry, &str) -> Option<u64> }
 function! { AuditEntry::of: fn(u64, &[u8], _, bool) -> AuditEntry }
 fields! { AuditKey { name: Option<String>, id: String, version: u32, items: u32, failed: u32; .. } }
 fields! { AuditPruned { minimum: u64; .. } }
@@ -111,16 +130,27 @@ fields! { Bindings { bindings: Vec<Binding>, next_page_token: Option<String>; ..
 function! { Bytes64: fn(Vec<u8>) -> Bytes64 }
 function! { Bytes64::parse: fn(&str) -> Result<Bytes64, NotBase64> }
 function! { Bytes64::is_empty: fn(&Bytes64) -> bool }
+function! { Bytes64::parse_ciphertext: fn(&str) -> Result<Bytes64, NotBase64> }
 function! { [D: serde::Deserializer<'static>] Bytes64::deserialize_ciphertext: fn(D) -> Result<Bytes64, D::Error> }
 constant! { CIPHERTEXTS_BODY_MAX: usize }
+fields! { CaCsr { csr: String, version: u32; .. } }
+fields! { CaVersion { version: u32, not_after: Option<Time>, crl_issued_at: Option<Time>; .. } }
 fields! { CallContext { method: Option<AuthMethod>, mfa: Option<bool>, source: Option<String>, now: Option<Time>,
     forwarded: Option<bool>, aad: Option<String>, version: Option<u32>, sealed: Option<bool>, algorithm:
     Option<Algorithm>, purpose: Option<Purpose>, export: Option<Export>, roles: Option<Vec<TokenRole>> } }
 fields! { Caller { principal: String, method: Word<AuthMethod>, mfa: bool, groups: Vec<String>, expires_at:
     Option<Time>, bindings: Vec<Binding>; .. } }
 fields! { Certificate { certificate: String, version: u32, subject: String, not_after: Time; .. } }
+fields! { CertificateAuthorities { cas: Vec<CertificateAuthority>, next_page_token: Option<String>; .. } }
+fields! { CertificateAuthority { name: String, key: String, algorithm: Word<Algorithm>, state: String, subject: String,
+    parent: Option<String>, external: bool, version: u32, certificate: Option<String>, chain: Option<String>, not_after:
+    Option<Time>, versions: Vec<CaVersion>, created_at: Time, revision: u64; .. } }
 fields! { CertificateRequest { self_signed: Option<SelfSigned>, pem: Option<String> } }
+variants! { CertificateUsage: Server Client }
+constant! { CertificateUsage::ALL: &'static [CertificateUsage] }
+function! { CertificateUsage::as_str: fn(CertificateUsage) -> &'static str }
 fields! { Certificates { certificates: Vec<Certificate>, next_page_token: Option<String>; .. } }
+fields! { CertifyDestruction { namespace: Option<String>, key: String, purge: bool } }
 fields! { ChangedCall { position: u64, principal: String, action: String, key: Option<String>, before: String, after:
     String, by: Vec<String>; .. } }
 fields! { CheckCredential { jwt: Option<SecretText>, certificate_pem: Option<String> } }
@@ -136,9 +166,14 @@ fields! { ClusterOperators { lineage_id: String, number: u32, operators: Vec<Byt
     Vec<Bytes64>, recovery_kits: Vec<Bytes64>, names: BTreeMap<String, String>; .. } }
 fields! { ClusterStatus { cluster_id: String, lineage_id: String, age: Option<Span>, leader: Option<NodeId>, term: u64,
     commit_index: u64, format: u32, format_switch: Option<FormatSwitch>, kek: Kek, nodes: Vec<NodeStatus>, survives:
-    Survives, audit_copies: Option<u32>, recovery_kits: Vec<RecoveryKitStatus>, succession: Option<Succession>, backups:
-    Option<BackupStatus>, exposures: Vec<Exposure>, installation: Option<Installation>, keys_to_rotate:
-    Vec<KeyToRotate>, exposed_keys: Vec<KeyToRotate>, last_destruction: Option<LastDestruction>; .. } }
+    Survives, critical_zones: Vec<String>, preferred_zone: Option<String>, audit_copies: Option<u32>, recovery_kits:
+    Vec<RecoveryKitStatus>, succession: Option<Succession>, backups: Option<BackupStatus>, exposures: Vec<Exposure>,
+    installation: Option<Installation>, keys_to_rotate: Vec<KeyToRotate>, exposed_keys: Vec<KeyToRotate>,
+    last_destruction: Option<LastDestruction>, snapshot_index: Option<u64>, snapshot_progress: Option<SnapshotProgress>;
+    .. } }
+function! { ClusterStatus::zones: fn(&ClusterStatus) -> Vec<(Option<&str>, Vec<&NodeStatus>)> }
+function! { ClusterStatus::describe_survival: fn(&ClusterStatus) -> Vec<String> }
+function! { ClusterStatus::describe_pending_kek: fn(&ClusterStatus) -> Option<String> }
 variants! { Code: Malformed Unauthenticated Forbidden NotFound MethodNotAllowed AlreadyExists WrongState AlreadyDone
     ApprovalRequired LimitReached RevisionMismatch TooLarge UnsupportedMediaType InvalidArgument UnsupportedForKey
     IdempotencyKeyReused CryptographicFailure RateLimited Internal NoLeader HsmUnavailable StorageFull AuditDegraded
@@ -156,7 +191,12 @@ constant! { Consistency::ALL: &'static [Consistency] }
 function! { Consistency::as_str: fn(Consistency) -> &'static str }
 fields! { CreateAccessKey { name: String, roles: Option<Vec<TokenRole>>, principal: Option<String>, ttl: Option<Span>,
     session: bool } }
+function! { std::convert::identity: fn(CreateAccessKeyOfKind) -> Extended<Extended<CreateAccessKey, AccessKeyKind>,
+    XksKeys> }
+fields! { CreateAcmeBinding { name: String, dns_names: Vec<String> } }
 fields! { CreateBinding { subject: String, role: TokenRole } }
+fields! { CreateCa { name: String, subject: String, algorithm: Option<Algorithm>, ttl: Option<Span>, parent:
+    Option<String>, external: bool } }
 fields! { CreateGrant { grantee: String, operations: Vec<GrantOperation>, constraints: Option<GrantConstraints>,
     not_before: Option<Time>, expires_at: Option<Time>, retiring: Option<String>, name: Option<String>, parent:
     Option<String> } }
@@ -176,13 +216,17 @@ fields! { CreateSink { id: Option<String>, kind: SinkKind, options: SinkOptionsP
 fields! { CreateToken { name: String, ttl: Option<Span>, roles: Vec<TokenRole>, source: Vec<String>, parent:
     Option<TokenParent> } }
 fields! { CreatedAccessKey { id: String, access_key_id: String, secret_access_key: SecretText, session_token:
-    Option<SecretText>, principal: String, arn: String, expires_at: Option<Time>; .. } }
+    Option<SecretText>, principal: String, arn: String, expires_at: Option<Time>, xks_uri_path: Option<String>; .. } }
+fields! { CreatedAcmeBinding { directory: String, kid: String, hmac_key: SecretText; .. } }
 fields! { CreatedMachineSecret { id: String, secret: Option<String>, sealed: Option<Bytes64>; .. } }
 fields! { CreatedToken { id: String, token: String; .. } }
 fields! { CredentialCheck { accepted: bool, reason: Option<String>, principal: Option<String>, groups: Vec<String>, mfa:
     bool, expires_at: Option<Time>, warnings: Vec<String>; .. } }
 fields! { Csr { csr: String, key: String, version: u32; .. } }
 fields! { CsrRequest { subject: String, san: Vec<String> } }
+function! { CurrentCertificates::add: fn(&mut CurrentCertificates, &AuditEntry) -> () }
+function! { CurrentCertificates::expiring: fn(CurrentCertificates, &std::ops::RangeInclusive<Time>) ->
+    Vec<LoggedCertificate> }
 fields! { DataKey { plaintext: Option<SecretBase64>, ciphertext: Bytes64, key: String, version: u32; .. } }
 fields! { DataKeyPair { public_key: Bytes64, private_key: Option<SecretBase64>, sealed: Option<Bytes64>,
     wrapped_private_key: Bytes64, key: String, version: u32; .. } }
@@ -198,6 +242,9 @@ fields! { Derive { context: Bytes64, bits: u32, version: Option<u32>, recipient:
 fields! { Derived { derived: Option<SecretBase64>, sealed: Option<Bytes64>, key: String, version: u32; .. } }
 fields! { Digest { digest: Bytes64; .. } }
 fields! { DraftPolicy { id: String, text: String } }
+fields! { Drill { recorded_at: Time, passed: bool, result: DrillResult; .. } }
+fields! { DrillResult { lineage_id: String, cluster_id: String, index: u64, state_digest: String, kit: Option<String>,
+    keys: u64, versions: u64, failed_versions: u64, failure: Option<String> } }
 fields! { DryRun { dry_run: bool; .. } }
 fields! { Encapsulate { recipient: Option<Bytes64> } }
 variants! { Encoding: Der Raw Jws }
@@ -222,6 +269,8 @@ fields! { Exposure { node: NodeId, name: String, at: Time, epochs: Vec<u32>, ver
 fields! { [T, E] Extended::<T, E> { base: T, extension: E; .. } }
 constant! { [T: Extension] T::FIELD: &'static str }
 function! { [T: Extension] T::is_default: fn(&T) -> bool }
+fields! { Finding { id: String, severity: Severity, message: String, fix: String; .. } }
+fields! { Findings { findings: Vec<Finding>; .. } }
 fields! { FormatSwitch { to: u32, waits_for: Vec<FormatWait>; .. } }
 fields! { FormatWait { node: NodeId, reason: FormatWaitReason; .. } }
 variants! { FormatWaitReason: NoAnswer ReadsOlder Unknown }
@@ -247,8 +296,9 @@ function! { HashAlgorithm::as_str: fn(HashAlgorithm) -> &'static str }
 function! { HashAlgorithm::bytes: fn(HashAlgorithm) -> usize }
 function! { HashAlgorithm::function: fn(HashAlgorithm) -> _ }
 fields! { HashRequest { message: Bytes64, algorithm: Option<HashAlgorithm> } }
-fields! { Health { node_id: Option<NodeId>, phase: Phase, role: Option<Role>, leader: Option<NodeId>, hsm: HsmSlot,
-    storage: Option<StorageState>, version: String, removed: bool; .. } }
+fields! { Health { node_id: Option<NodeId>, name: Option<String>, phase: Phase, role: Option<Role>, leader:
+    Option<NodeId>, leader_name: Option<String>, hsm: HsmSlot, storage: Option<StorageState>, version: String, removed:
+    bool; .. } }
 variants! { HsmKind: Embedded Pkcs11 Unknown }
 constant! { HsmKind::ALL: &'static [HsmKind] }
 function! { HsmKind::as_str: fn(HsmKind) -> &'static str }
@@ -271,6 +321,7 @@ fields! { InventoryKey { namespace: String, name: String, id: String, owner: Opt
     Word<Algorithm>, description: String, labels: BTreeMap<String, String>, aliases: Vec<String>, tags: BTreeMap<String,
     String>, created_at: Time, last_rotated_at: Option<Time>, rotation_period: Option<Span>, last_used_at: Option<Time>,
     findings: Vec<Word<KeyFinding>>; .. } }
+fields! { IssuedCertificate { certificate: String, chain: String, serial: String, not_after: Time; .. } }
 fields! { Issuer { name: String, kind: Word<IssuerKind>, url: Option<String>, jwks_url: Option<String>, audiences:
     Vec<String>, keys: Vec<serde_json::Value>, keys_state: Option<KeysState>, refresh: Option<Span>, stale_for:
     Option<Span>, max_age: Option<Span>, algorithms: Vec<Word<JwtAlgorithm>>, subject: IssuerSubject, groups:
@@ -285,6 +336,7 @@ fields! { IssuerLogin { client_id: String, scopes: Vec<String> } }
 fields! { IssuerMfa { amr: Vec<String>, acr: Vec<String> } }
 fields! { IssuerOptions { require_groups: bool, groups_filter: Vec<String>, require_verified_email: Option<bool>,
     client_secret: Option<String> } }
+function! { IssuerOptions::is_default: fn(&IssuerOptions) -> bool }
 fields! { IssuerSubject { r#type: Option<SubjectType>, claim: Option<String>, from: Option<SubjectSource> } }
 fields! { Issuers { issuers: Vec<Issuer>, next_page_token: Option<String>; .. } }
 function! { [T] Items::<T>: fn(Vec<T>) -> Items<T> }
@@ -301,18 +353,20 @@ variants! { JwtAlgorithm: Rs256 Rs384 Rs512 Ps256 Ps384 Ps512 Es256 Es384 EdDsa 
 constant! { JwtAlgorithm::ALL: &'static [JwtAlgorithm] }
 function! { JwtAlgorithm::as_str: fn(JwtAlgorithm) -> &'static str }
 fields! { Kek { epoch: u32, state: KekState, copies: u32, sites: u32, rewrapped: u64, total: u64, wraps: Option<u64>,
-    made_at: Option<Time>, rotates_at: Option<Time>, absent: Vec<NodeId>, outgoing: Vec<OutgoingEpoch>; .. } }
+    made_at: Option<Time>, rotates_at: Option<Time>, absent: Vec<NodeId>, outgoing: Vec<OutgoingEpoch>, pending:
+    Option<PendingEpoch>; .. } }
 variants! { KekState: Distributing Active Draining Retired Abandoned Unknown }
 constant! { KekState::ALL: &'static [KekState] }
 function! { KekState::as_str: fn(KekState) -> &'static str }
 fields! { Key { name: String, id: String, algorithm: Word<Algorithm>, purpose: Word<Purpose>, state: KeyState,
     primary_version: u32, created_at: Time, updated_at: Time, description: String, labels: BTreeMap<String, String>,
-    aliases: Vec<String>, tags: BTreeMap<String, String>, rotation: Option<Rotation>, deletion_protection: bool,
-    destroy_at: Option<Time>, exportable: bool, protection: Word<Protection>, export: Option<Word<Export>>, origin:
-    Option<Word<Origin>>, owner: Option<String>, latest_version: u32, decrypt_from: u32, protect_from: u32, activate_at:
-    Option<Time>, deactivate_at: Option<Time>, expires_at: Option<Time>, material_expires_at: Option<Time>, compromised:
-    Option<Compromise>, limits: Option<Limits>, destruction_unused_for: Option<Span>, limits_left: Option<Limits>,
-    usage: Usage, transitions: Vec<Transition>, remains: Option<Remains>, revision: u64, policy_only: bool, derivation:
+    aliases: Vec<String>, tags: BTreeMap<String, String>, name_released: bool, former_name: Option<String>, warnings:
+    Vec<String>, rotation: Option<Rotation>, deletion_protection: bool, destroy_at: Option<Time>, exportable: bool,
+    protection: Word<Protection>, export: Option<Word<Export>>, origin: Option<Word<Origin>>, owner: Option<String>,
+    latest_version: u32, decrypt_from: u32, protect_from: u32, activate_at: Option<Time>, deactivate_at: Option<Time>,
+    expires_at: Option<Time>, material_expires_at: Option<Time>, compromised: Option<Compromise>, limits:
+    Option<Limits>, destruction_unused_for: Option<Span>, limits_left: Option<Limits>, usage: Usage, transitions:
+    Vec<Transition>, remains: Option<Remains>, revision: u64, policy_only: bool, derivation:
     Option<Word<KeyDerivation>>, migration: Option<KeyMigration>; .. } }
 fields! { KeyAttributes { attributes: Vec<Attribute>, links: Vec<Link>, kmip: Option<KmipObject>, revision: u64; .. } }
 fields! { KeyBackup { backup: Bytes64; .. } }
@@ -359,6 +413,7 @@ fields! { ListKeys { page_size: Option<u32>, page_token: Option<String>, consist
     Option<KeyState>, algorithm: Option<Algorithm>, label: Option<String>, owner: Option<String>, order_by:
     Option<KeyOrder> } }
 fields! { Live { live: bool; .. } }
+fields! { LoggedCertificate { serial: String, names: Vec<String>, profile: String, not_after: Time, leaf: u64; .. } }
 fields! { Login { method: LoginMethod, issuer: Option<String>, jwt: Option<String>, machine: Option<String>, secret:
     Option<String>, ttl: Option<Span>, recipient: Option<Bytes64> } }
 fields! { LoginIssuer { name: String, kind: Word<IssuerKind>, url: String, client_id: String, client_secret:
@@ -375,7 +430,7 @@ fields! { MachineSecret { id: String, uses_left: Option<u32>, source: Vec<String
 fields! { Machines { machines: Vec<Machine>, next_page_token: Option<String>; .. } }
 fields! { MakeBackup { recipients: Vec<String> } }
 fields! { MakeMac { message: Bytes64, version: Option<u32> } }
-variants! { MemberRole: Learner Voter }
+variants! { MemberRole: Learner Voter Arbiter }
 constant! { MemberRole::ALL: &'static [MemberRole] }
 function! { MemberRole::as_str: fn(MemberRole) -> &'static str }
 fields! { MigrateKey { algorithm: Algorithm, xchacha: bool, derivation: KeyDerivation, export: Export,
@@ -387,12 +442,14 @@ constant! { Minting::ALL: &'static [Minting] }
 function! { Minting::as_str: fn(Minting) -> &'static str }
 fields! { MinuteStatistics { start: Time, operations: u64, denials: u64, p50_us: Option<u64>, p99_us: Option<u64>; .. }
     }
-fields! { MoreSettings { serve_on: Patch<ServeOn>, plaintext_export: Patch<PlaintextExport>, kmip: KmipSettingsPatch; ..
-    } }
+fields! { MoreSettings { serve_on: Patch<ServeOn>, plaintext_export: Patch<PlaintextExport>, kmip: KmipSettingsPatch,
+    preferred_zone: Patch<String>; .. } }
+function! { [T] MoreSettings::into_request: fn(MoreSettings, T) -> SettingsRequest<T> }
 function! { [T] MoreSettings::extend: fn(MoreSettings, T) -> AllSettingsPatch<T> }
 fields! { NameOperators { statement: Bytes64, signatures: Bytes64 } }
+fields! { NamedNode { id: NodeId, name: String, removed: bool; .. } }
 fields! { Namespace { name: String, state: NamespaceState, labels: BTreeMap<String, String>, quotas: Quotas, counts:
-    NamespaceCounts, created_at: Time, revision: u64; .. } }
+    NamespaceCounts, created_at: Time, revision: u64, aws_account_id: Option<String>; .. } }
 fields! { NamespaceCounts { keys: u32, tokens: u32, machines: u32, policies: u32, bindings: u32; .. } }
 variants! { NamespaceState: Active Frozen Unknown }
 constant! { NamespaceState::ALL: &'static [NamespaceState] }
@@ -402,12 +459,14 @@ fields! { NodeAudit { complete: bool, from: u64, missing: Vec<AuditRange>; .. } 
 fields! { NodeHsm { kind: HsmKind, state: HsmState, reason: Option<String>, profile: String; .. } }
 function! { std::convert::identity: fn(NodeId) -> u64 }
 fields! { NodeLeaving { waits_for: Vec<NodeId>, reason: Option<String>; .. } }
+fields! { NodeNames { nodes: Vec<NamedNode>; .. } }
 fields! { NodeRecovery { path: RecoveryPath, reason: Option<String>, quarantine: Vec<String>; .. } }
 fields! { NodeStatus { id: NodeId, name: String, address: String, zone: Option<String>, role: Option<Role>, phase:
-    Option<Phase>, cordoned: bool, hsm: Option<NodeHsm>, applied_index: Option<u64>, lag: Option<u64>, last_contact:
-    Option<Time>, no_answer: Option<String>, warnings: Vec<String>, state_digest: Option<StateDigest>, storage:
-    Option<Storage>, format_max: Option<u32>, recovery: Option<NodeRecovery>, leaving: Option<NodeLeaving>, audit:
-    Option<NodeAudit>; .. } }
+    Option<Phase>, cordoned: bool, arbiter: bool, standby: bool, behind_seconds: Option<u64>, hsm: Option<NodeHsm>,
+    applied_index: Option<u64>, lag: Option<u64>, last_contact: Option<Time>, no_answer: Option<String>, warnings:
+    Vec<String>, state_digest: Option<StateDigest>, storage: Option<Storage>, format_max: Option<u32>, recovery:
+    Option<NodeRecovery>, leaving: Option<NodeLeaving>, audit: Option<NodeAudit>; .. } }
+function! { NodeStatus::role_name: fn(&NodeStatus) -> Option<&'static str> }
 constant! { NotBase64: NotBase64 }
 constant! { OCTETS: &str }
 function! { OperationBody: fn(BTreeMap<String, serde_json::Value>) -> OperationBody }
@@ -426,12 +485,14 @@ variants! { Padding: Pkcs7 None }
 constant! { Padding::ALL: &'static [Padding] }
 function! { Padding::as_str: fn(Padding) -> &'static str }
 fields! { Page { page_size: Option<u32>, page_token: Option<String>, consistency: Option<Consistency> } }
+fields! { PastAccess { complete_from: Time, periods: Vec<AccessPeriod>, warnings: Vec<String>; .. } }
 variants! { [T] Patch<T>: Keep Clear }
 function! { [T] Patch::<T>::Set: fn(T) -> Patch<T> }
 function! { [T] Patch::<T>::is_keep: fn(&Patch<T>) -> bool }
 function! { [T] Patch::<T>::value: fn(&Patch<T>) -> Option<&T> }
 function! { [T: Clone] Patch::<T>::over: fn(&Patch<T>, Option<T>) -> Option<T> }
 fields! { PendingApproval { id: String, hash: String, needed: u32, have: u32, expires_at: Time; .. } }
+fields! { PendingEpoch { epoch: u32, holders: u64, needed: u64, waits_for: Vec<NodeId>; .. } }
 fields! { Permissions { principal: String, name: Option<String>, cluster: Vec<String>, namespace: Vec<String>, key:
     Vec<String>, namespaces: BTreeMap<String, Vec<String>>; .. } }
 fields! { Permitted { subjects: Vec<PermittedSubject>, is_cut: bool; .. } }
@@ -452,13 +513,21 @@ fields! { Policy { id: String, scope: String, text: String, description: String,
 fields! { PolicyError { offset: u32, message: String; .. } }
 fields! { PolicySchema { schema: String, roles: String; .. } }
 fields! { PolicyTest { decided: u32, changed: u32, undecidable: u32, examples: Vec<ChangedCall>; .. } }
-fields! { PrincipalNames { names: BTreeMap<String, String>, namespaces: BTreeMap<String, String>; .. } }
+function! { PreferredZonePatch: fn(Patch<String>) -> PreferredZonePatch }
+fields! { PrincipalNames { names: BTreeMap<String, String>, namespaces: BTreeMap<String, String>, removed: Vec<String>,
+    acts_as: BTreeMap<String, String>; .. } }
+function! { PrincipalNames::extend: fn(&mut PrincipalNames, PrincipalNames) -> () }
+function! { PrincipalNames::exists: fn(&PrincipalNames, &str) -> bool }
+function! { PrincipalNames::principals: fn(&PrincipalNames) -> BTreeSet<String> }
 fields! { Principals { principals: Vec<String> } }
 fields! { Problem { r#type: String, title: String, status: u16, detail: Option<String>, code: Code, request_id:
     Option<String>, id: Option<String>, last_used_at: Option<Time>, errors: Vec<PolicyError>, approval:
     Option<Box<PendingApproval>>; .. } }
 function! { Problem::new: fn(Code) -> Problem }
 function! { [Impl0: Into<String>] Problem::detail: fn(Problem, Impl0) -> Problem }
+fields! { Profile { name: String, requesters: Vec<String>, dns_names: Vec<String>, ip_ranges: Vec<String>, uris:
+    Vec<String>, wildcards: bool, usages: Vec<Word<CertificateUsage>>, max_ttl: Span, revision: u64; .. } }
+fields! { Profiles { profiles: Vec<Profile>, next_page_token: Option<String>; .. } }
 variants! { Protection: Software Hsm }
 constant! { Protection::ALL: &'static [Protection] }
 function! { Protection::as_str: fn(Protection) -> &'static str }
@@ -469,7 +538,7 @@ fields! { PublicKey { version: u32, algorithm: Word<Algorithm>, pem: String, raw
     String>; .. } }
 function! { PublicKeyPem: fn(Option<String>) -> PublicKeyPem }
 variants! { Purpose: EncryptDecrypt SignVerify Mac KeyAgreement Encapsulate Wrap Derive SignAndEncrypt Raw Opaque
-    PublicOnly }
+    PublicOnly CertificateAuthority }
 constant! { Purpose::ALL: &'static [Purpose] }
 function! { Purpose::as_str: fn(Purpose) -> &'static str }
 function! { Purpose::number: fn(Purpose) -> u8 }
@@ -481,6 +550,8 @@ fields! { PutIssuer { kind: IssuerKind, url: Option<String>, jwks_url: Option<St
     Vec<JwtAlgorithm>, subject: Option<IssuerSubject>, groups: Option<IssuerGroups>, mfa: Option<IssuerMfa>, roots_pem:
     Option<String>, trust_domain: Option<String>, ca_pem: Option<String>, review: bool, login: Option<IssuerLogin> } }
 fields! { PutPolicy { text: String, description: String } }
+fields! { PutProfile { requesters: Vec<String>, dns_names: Vec<String>, ip_ranges: Vec<String>, uris: Vec<String>,
+    wildcards: bool, usages: Vec<CertificateUsage>, max_ttl: Span } }
 fields! { Quotas { keys: Option<u32>, versions_per_key: Option<u32>, tokens: Option<u32>, machines: Option<u32>,
     policies: Option<u32>, bindings: Option<u32>, uses_per_second: Option<u32>, changes_per_second: Option<u32> } }
 fields! { QuotasPatch { keys: Patch<u32>, versions_per_key: Patch<u32>, tokens: Patch<u32>, machines: Patch<u32>,
@@ -494,9 +565,12 @@ fields! { RawDecrypt { ciphertext: Bytes64, mode: CipherMode, padding: Option<Pa
 fields! { RawEncrypt { plaintext: SecretBase64, mode: CipherMode, padding: Option<Padding>, iv: Option<Bytes64>, aad:
     Option<Bytes64> } }
 fields! { RawPlaintext { plaintext: SecretBase64, key: String, version: u32, compromised: bool; .. } }
+function! { RawVersion: fn(Option<u32>) -> RawVersion }
 fields! { Ready { ready: bool; .. } }
 fields! { Reason { id: String, scope: String, effect: String, role: Option<String>, text: Option<String>, erred: bool;
     .. } }
+fields! { RecentKeyUse { since: Time, principals: u64, users: Vec<RecentKeyUser>; .. } }
+fields! { RecentKeyUser { principal: String, actions: Vec<String>, uses: u64, last_used_at: Time; .. } }
 fields! { RecoveryKit { id: String, name: String, fingerprint: String, threshold: u16, shares: u16, pinned_at:
     Option<Time>, escrow: Vec<Escrow>; .. } }
 fields! { RecoveryKitStatus { id: String, name: String, threshold: u16, shares: u16, escrowed: bool; .. } }
@@ -511,7 +585,8 @@ fields! { RegisterCertificate { name: String, roles: Option<Vec<TokenRole>>, pri
     Option<Span>, certificate: Option<String>, csr: Option<String> } }
 fields! { RegisteredCertificate { id: String, certificate: String, private_key: Option<SecretText>, ca: String,
     principal: String, not_after: Time; .. } }
-fields! { Remains { kept_by: Vec<NodeId>, unknown: Vec<NodeId>, in_backup: bool; .. } }
+fields! { Remains { kept_by: Vec<NodeId>, unknown: Vec<NodeId>, in_backup: bool, removed: Vec<NodeId>, old_data:
+    Vec<NodeId>; .. } }
 fields! { RenewToken { ttl: Option<Span> } }
 function! { Renewable: fn(bool) -> Renewable }
 fields! { ReportFiles { json: String, html: String, leaf: Option<u64>; .. } }
@@ -526,10 +601,20 @@ function! { ReportLine::Recorded: fn(u64) -> ReportLine }
 fields! { ReportPeriod { from: Option<Time>, to: Option<Time> } }
 fields! { ReportProgress { stage: String, done: u64, total: u64 } }
 fields! { RestoreKey { backup: Bytes64, name: Option<String> } }
+fields! { ResumeCredentials { ids: Vec<String>, namespace: Option<String>, all: bool } }
+fields! { ResumedCredentials { resumed: u64; .. } }
+variants! { RevocationReason: Unspecified KeyCompromise CaCompromise AffiliationChanged Superseded CessationOfOperation
+    PrivilegeWithdrawn }
+constant! { RevocationReason::ALL: &'static [RevocationReason] }
+function! { RevocationReason::as_str: fn(RevocationReason) -> &'static str }
+function! { RevocationReason::code: fn(RevocationReason) -> u8 }
+fields! { RevokeIssued { certificate: Option<String>, serial: Option<String>, reason: Option<RevocationReason> } }
 fields! { RevokePrincipal { principal: String, not_before: Option<Time> } }
+fields! { RevokedCertificate { key_id: String, serial: String, revoked_at: Time, reason: RevocationReason; .. } }
 variants! { Role: Leader Caretaker Follower Learner Unknown }
 constant! { Role::ALL: &'static [Role] }
 function! { Role::as_str: fn(Role) -> &'static str }
+fields! { RollOverCa { ttl: Option<Span> } }
 fields! { RotateCa { after: Option<Span> } }
 fields! { RotateKey { stage: bool } }
 fields! { RotateOperators { statement: Bytes64, signatures: Bytes64 } }
@@ -567,24 +652,30 @@ function! { ServeOnPatch: fn(Patch<ServeOn>) -> ServeOnPatch }
 fields! { Session { id: String, token: Option<String>, sealed: Option<Bytes64>, expires_at: Time, principal: String,
     groups: Vec<String>; .. } }
 fields! { SetAttributes { attributes: Vec<Attribute>, links: Vec<Link> } }
+fields! { SetCaCertificate { certificate: String, chain: String } }
 fields! { SetPrimary { version: u32 } }
 fields! { SetTags { set: BTreeMap<String, String>, remove: BTreeSet<String> } }
 fields! { Settings { min_destruction_after: Span, idempotency_window: Span, kek_rotation_period: Span, kek_wraps_max:
     u64, rewrap_rate: u32, certificate_names: Vec<String>, development: bool, audit: Option<AuditSettings>,
     min_rotation_period: Option<Span>, destruction_unused_for: Option<Span>, draft_algorithms: bool, minting:
     Option<Minting>, serve_on: Option<ServeOn>, plaintext_export: Option<PlaintextExport>, kmip: Option<KmipSettings>,
-    aws: Option<AwsSettings>; .. } }
+    aws: Option<AwsSettings>, preferred_zone: Option<String>; .. } }
 fields! { SettingsPatch { min_destruction_after: Patch<Span>, idempotency_window: Patch<Span>, kek_rotation_period:
     Patch<Span>, kek_wraps_max: Patch<u64>, rewrap_rate: Patch<u32>, certificate_names: Patch<Vec<String>>, development:
     Patch<bool>, audit: Patch<AuditSettingsPatch>, min_rotation_period: Patch<Span>, destruction_unused_for:
     Patch<Span>, draft_algorithms: Patch<bool>, minting: Patch<Minting>, statement: Option<Bytes64>, signatures:
     Option<Bytes64> } }
+function! { [T] std::convert::identity: fn(SettingsRequest<T>) -> Extended<AllSettingsPatch<T>, PreferredZonePatch> }
 fields! { Settled { settled: bool; .. } }
+variants! { Severity: Serious Warning Unknown }
+constant! { Severity::ALL: &'static [Severity] }
+function! { Severity::as_str: fn(Severity) -> &'static str }
 fields! { SharedSecret { shared_secret: Option<SecretBase64>, sealed: Option<Bytes64>, ciphertext: Option<Bytes64>, key:
     String, version: u32, compromised: bool; .. } }
 fields! { Sign { message: Option<Bytes64>, digest: Option<Bytes64>, scheme: Option<Scheme>, encoding: Option<Encoding>,
     context: Bytes64 } }
 function! { Sign::with_version: fn(Sign, Option<u32>) -> SignRequest }
+fields! { SignCsr { csr: String, ttl: Option<Span> } }
 fields! { SignInLink { code: Option<SecretText>, expires_at: Time; .. } }
 fields! { SignRequest { message: Option<Bytes64>, digest: Option<Bytes64>, scheme: Option<Scheme>, encoding:
     Option<Encoding>, context: Bytes64, version: Option<u32>; .. } }
@@ -604,8 +695,10 @@ fields! { SinkOptionsPatch { url: Patch<String>, address: Patch<String>, tls: Pa
     Patch<SecretText> } }
 fields! { SinkProgress { id: String, position: u64, lag: u64, failure: Option<String>; .. } }
 fields! { SinkTransport { framing: Patch<SyslogFraming>, header: Patch<String> } }
+function! { SinkTransport::is_default: fn(&SinkTransport) -> bool }
 fields! { Sinks { sinks: Vec<Sink>, next_page_token: Option<String>; .. } }
 fields! { Snapshot { index: u64; .. } }
+fields! { SnapshotProgress { records_written: u64, records: u64; .. } }
 function! { Span: fn(u64) -> Span }
 function! { Span::from_hours: fn(u64) -> Span }
 function! { Span::from_days: fn(u64) -> Span }
@@ -632,6 +725,10 @@ variants! { SuccessionCause: Restored Recovered Unknown }
 constant! { SuccessionCause::ALL: &'static [SuccessionCause] }
 function! { SuccessionCause::as_str: fn(SuccessionCause) -> &'static str }
 fields! { Survives { nodes: u32, zones: u32; .. } }
+fields! { SuspendedCredential { id: String, name: String, namespace: Option<String>, principal: Option<String>, access:
+    Vec<String>, depends_on: Vec<String>, created_at: Option<Time>, expires_at: Option<Time>, last_used_at:
+    Option<Time>; .. } }
+fields! { SuspendedCredentials { credentials: Vec<SuspendedCredential>, next_page_token: Option<String>; .. } }
 variants! { SyslogFraming: OctetCounting Newline }
 constant! { SyslogFraming::ALL: &'static [SyslogFraming] }
 function! { SyslogFraming::as_str: fn(SyslogFraming) -> &'static str }
@@ -658,7 +755,8 @@ function! { TokenRole::as_str: fn(TokenRole) -> &'static str }
 constant! { TokenRole::FIRST_FOUR: &[TokenRole] }
 fields! { Tokens { tokens: Vec<Token>, next_page_token: Option<String>; .. } }
 fields! { Tombstone { key_id: String, version: Option<u32>, state: TombstoneState, destroy_at: Option<Time>,
-    compromised: Option<Compromise>, deactivated: bool, still_processes: bool; .. } }
+    destroyed_at: Option<Time>, compromised: Option<Compromise>, deactivated: bool, still_processes: bool; .. } }
+fields! { TombstoneList { keys: Tombstones, access: Option<AccessTombstones>; .. } }
 variants! { TombstoneState: Disabled DestructionScheduled Destroyed Unknown }
 constant! { TombstoneState::ALL: &'static [TombstoneState] }
 function! { TombstoneState::as_str: fn(TombstoneState) -> &'static str }
@@ -695,6 +793,7 @@ constant! { VersionState::ALL: &'static [VersionState] }
 function! { VersionState::as_str: fn(VersionState) -> &'static str }
 fields! { Versions { versions: Vec<Version>, next_page_token: Option<String>; .. } }
 fields! { WhoCan { action: String, key: Option<String>, context: Option<CallContext>, seen: bool } }
+fields! { WhoCould { action: String, key: String, from: Option<Time>, to: Option<Time> } }
 function! { [T] std::convert::identity: fn(WithContext<T>) -> Extended<T, DerivationContext> }
 function! { [T] std::convert::identity: fn(WithSalt<T>) -> Extended<T, PssSalt> }
 fields! { Witness { name: String, url: String, vkey: String, size: u64, at: Option<Time>, failure: Option<String>; .. }
@@ -706,6 +805,7 @@ function! { [T] Word::<T>::Unknown: fn(String) -> Word<T> }
 fields! { Wrap { key_material: Option<SecretBase64>, key: Option<String>, format: Option<KeyFormat>, scheme:
     Option<Scheme> } }
 fields! { Wrapped { wrapped: Bytes64, key: String, version: u32; .. } }
+function! { XksKeys: fn(Option<Vec<String>>) -> XksKeys }
 function! { body::Malformed: fn(String) -> body::Malformed }
 function! { [T: DeserializeOwned] body::parse: fn(&[u8]) -> Result<T, body::Malformed> }
 function! { [T: DeserializeOwned] body::parse_items: fn(&[u8]) -> Result<Input<Result<T, body::Malformed>>,
@@ -728,6 +828,8 @@ function! { client::Builder::build: fn(client::Builder) -> Result<client::Client
 function! { [T] std::convert::identity: fn(client::Call<T>) -> std::pin::Pin<Box<dyn std::future::Future<Output =
     Result<T, client::Error>> + Send>> }
 function! { client::Client::create_access_key: fn(&client::Client, &CreateAccessKey) -> client::Call<CreatedAccessKey> }
+function! { client::Client::create_xks_access_key: fn(&client::Client, &CreateAccessKey, Option<Vec<String>>) ->
+    client::Call<CreatedAccessKey> }
 function! { client::Client::access_keys: fn(&client::Client) -> client::Call<Vec<AccessKey>> }
 function! { client::Client::revoke_access_key: async fn(&client::Client, &str) -> Result<(), client::Error> }
 function! { client::Client::agree: fn(&client::Client, &str, &Agree) -> client::Call<client::Answered<SharedSecret>> }
@@ -781,7 +883,34 @@ function! { client::Client::login_issuers: async fn(&client::Client) -> Result<V
 function! { client::Client::revoke_principal: async fn(&client::Client, &RevokePrincipal) -> Result<(), client::Error> }
 function! { client::Client::refuse_credential: async fn(&client::Client, &RefuseCredential) -> Result<(), client::Error>
     }
+function! { client::Client::suspended_credentials: fn(&client::Client) -> client::Call<Vec<SuspendedCredential>> }
+function! { client::Client::resume_credentials: fn(&client::Client, &ResumeCredentials) ->
+    client::Call<ResumedCredentials> }
+function! { client::Client::create_ca: fn(&client::Client, &CreateCa) -> client::Call<CertificateAuthority> }
+function! { client::Client::certificate_authorities: fn(&client::Client) -> client::Call<Vec<CertificateAuthority>> }
+function! { client::Client::certificate_authority: fn(&client::Client, &str) -> client::Call<CertificateAuthority> }
+function! { client::Client::ca_csr: fn(&client::Client, &str) -> client::Call<CaCsr> }
+function! { client::Client::set_ca_certificate: fn(&client::Client, &str, &SetCaCertificate) ->
+    client::Call<CertificateAuthority> }
+function! { client::Client::roll_over_ca: fn(&client::Client, &str, &RollOverCa) -> client::Call<CertificateAuthority> }
+function! { client::Client::put_profile: fn(&client::Client, &str, &str, &PutProfile) -> client::Call<Profile> }
+function! { client::Client::profiles: fn(&client::Client, &str) -> client::Call<Vec<Profile>> }
+function! { client::Client::profile: fn(&client::Client, &str, &str) -> client::Call<Profile> }
+function! { client::Client::delete_profile: async fn(&client::Client, &str, &str) -> Result<(), client::Error> }
+function! { client::Client::issue_certificate: fn(&client::Client, &str, &str, &SignCsr) ->
+    client::Call<IssuedCertificate> }
+function! { client::Client::revoke_issued: fn(&client::Client, &str, &RevokeIssued) -> client::Call<RevokedCertificate>
+    }
+function! { client::Client::create_acme_binding: fn(&client::Client, &str, &str, &CreateAcmeBinding) ->
+    client::Call<CreatedAcmeBinding> }
+function! { client::Client::acme_bindings: fn(&client::Client, &str, &str) -> client::Call<Vec<AcmeBinding>> }
+function! { client::Client::delete_acme_binding: async fn(&client::Client, &str, &str, &str) -> Result<(),
+    client::Error> }
 function! { client::Client::backup: async fn(&client::Client, &MakeBackup) -> Result<client::Download, client::Error> }
+function! { client::Client::access_tombstones: async fn(&client::Client) -> Result<AccessTombstones, client::Error> }
+function! { client::Client::backup_named: async fn(&client::Client, &MakeBackup, &str) -> Result<client::Download,
+    client::Error> }
+function! { client::Client::record_drill: fn(&client::Client, &DrillResult) -> client::Call<Drill> }
 function! { client::Client::tombstones: async fn(&client::Client) -> Result<Tombstones, client::Error> }
 function! { client::Client::create_binding: async fn(&client::Client, &client::Place, &CreateBinding) -> Result<Binding,
     client::Error> }
@@ -798,6 +927,7 @@ function! { client::Client::register_certificate: fn(&client::Client, &RegisterC
     client::Call<RegisteredCertificate> }
 function! { client::Client::client_certificates: fn(&client::Client) -> client::Call<Vec<ClientCertificate>> }
 function! { client::Client::revoke_client_certificate: async fn(&client::Client, &str) -> Result<(), client::Error> }
+function! { client::Client::node_names: async fn(&client::Client) -> Result<NodeNames, client::Error> }
 function! { client::Client::health: async fn(&client::Client) -> Result<Health, client::Error> }
 function! { client::Client::cluster: async fn(&client::Client) -> Result<ClusterStatus, client::Error> }
 function! { client::Client::stale_cluster: async fn(&client::Client) -> Result<ClusterStatus, client::Error> }
@@ -808,6 +938,10 @@ function! { client::Client::exposed: async fn(&client::Client, NodeId, &Page) ->
 function! { client::Client::transfer_leader: async fn(&client::Client, Option<NodeId>) -> Result<(), client::Error> }
 function! { client::Client::cordon: async fn(&client::Client, NodeId) -> Result<(), client::Error> }
 function! { client::Client::uncordon: async fn(&client::Client, NodeId) -> Result<(), client::Error> }
+function! { client::Client::promote_node: async fn(&client::Client, NodeId, bool) -> Result<(), client::Error> }
+function! { client::Client::demote_node: async fn(&client::Client, NodeId, bool) -> Result<(), client::Error> }
+function! { client::Client::check_promotion: async fn(&client::Client, NodeId) -> Result<(), client::Error> }
+function! { client::Client::check_demotion: async fn(&client::Client, NodeId) -> Result<(), client::Error> }
 function! { client::Client::rotate_kek: async fn(&client::Client) -> Result<Kek, client::Error> }
 function! { client::Client::snapshot: async fn(&client::Client) -> Result<Option<Snapshot>, client::Error> }
 function! { client::Client::settings: async fn(&client::Client) -> Result<Settings, client::Error> }
@@ -886,6 +1020,8 @@ function! { client::Client::suspend_key: fn(&client::Client, &str) -> client::Ca
 function! { client::Client::deactivate_key: fn(&client::Client, &str) -> client::Call<Key> }
 function! { client::Client::compromise_key: fn(&client::Client, &str, &CompromiseRequest) -> client::Call<Key> }
 function! { client::Client::accept_exposure: fn(&client::Client, &str, &AcceptExposure) -> client::Call<Key> }
+function! { client::Client::release_key_name: fn(&client::Client, &str) -> client::Call<Key> }
+function! { client::Client::restore_key_name: fn(&client::Client, &str) -> client::Call<Key> }
 function! { client::Client::stage_version: fn(&client::Client, &str) -> client::Call<Key> }
 function! { client::Client::set_primary: fn(&client::Client, &str, u32) -> client::Call<Key> }
 function! { client::Client::activate_version: fn(&client::Client, &str, u32) -> client::Call<Version> }
@@ -909,12 +1045,16 @@ function! { client::Client::freeze_namespace: fn(&client::Client, &str) -> clien
 function! { client::Client::thaw_namespace: fn(&client::Client, &str) -> client::Call<Namespace> }
 function! { client::Client::inventory: fn(&client::Client, &[(&str, Option<String>)]) -> client::Call<Inventory> }
 function! { client::Client::statistics: fn(&client::Client) -> client::Call<Statistics> }
+function! { client::Client::findings: fn(&client::Client) -> client::Call<Findings> }
 function! { client::Client::activity: fn(&client::Client, &ActivityQuery) -> client::Call<Activity> }
 function! { client::Client::permissions: fn(&client::Client, Option<&str>) -> client::Call<Permissions> }
 function! { client::Client::principal_names: fn(&client::Client, Vec<String>) -> client::Call<PrincipalNames> }
 function! { client::Client::create_sign_in_link: async fn(&client::Client) -> Result<SignInLink, client::Error> }
 function! { [Impl0: FnMut(ReportProgress)] client::Client::report: async fn(&client::Client, &ReportPeriod, Impl0) ->
     Result<ReportFiles, client::Error> }
+function! { [Impl0: FnMut(ReportProgress)] client::Client::certify_destruction: async fn(&client::Client,
+    &CertifyDestruction, Impl0) -> Result<ReportFiles, client::Error> }
+function! { client::Client::purge_copies: async fn(&client::Client) -> Result<(), client::Error> }
 function! { client::Client::put_policy: fn(&client::Client, &client::Place, &str, &PutPolicy) -> client::Call<Policy> }
 function! { client::Client::policy: fn(&client::Client, &client::Place, &str) -> client::Call<Policy> }
 function! { client::Client::policies: fn(&client::Client, &client::Place) -> client::Call<Vec<Policy>> }
@@ -927,6 +1067,7 @@ function! { client::Client::test_policies: fn(&client::Client, &client::Place, &
     }
 function! { client::Client::explain: fn(&client::Client, &Explain) -> client::Call<Explanation> }
 function! { client::Client::who_can: fn(&client::Client, &WhoCan) -> client::Call<Permitted> }
+function! { client::Client::who_could: fn(&client::Client, &WhoCould) -> client::Call<PastAccess> }
 function! { client::Client::raw_encrypt: fn(&client::Client, &str, &RawEncrypt) ->
     client::Call<client::Answered<RawCiphertext>> }
 function! { client::Client::raw_decrypt: fn(&client::Client, &str, &RawDecrypt) ->
@@ -1027,8 +1168,8 @@ fields! { client::Error::Protocol { address: String, what: String; .. } }
 function! { client::Error::Local: fn(String) -> client::Error }
 function! { client::Error::code: fn(&client::Error) -> Option<Code> }
 function! { client::Error::is_definite: fn(&client::Error) -> bool }
-fields! { client::Head { node: Option<String>, index: Option<u64>, leaf: Option<u64>, etag: Option<String>, replayed:
-    bool, request_id: Option<String>; .. } }
+fields! { client::Head { node: Option<String>, node_name: Option<String>, index: Option<u64>, leaf: Option<u64>, etag:
+    Option<String>, replayed: bool, request_id: Option<String>; .. } }
 variants! { client::Place: Cluster Namespace }
 function! { client::Place::Key: fn(String) -> client::Place }
 function! { client::Proxy::new: fn(http::Uri, Option<http::HeaderValue>) -> client::Proxy }
@@ -1052,6 +1193,8 @@ function! { [T: DeserializeOwned] client::Response::json: fn(&client::Response) 
 function! { client::Response::problem: fn(&client::Response) -> Option<Problem> }
 function! { client::Response::head: fn(&client::Response) -> client::Head }
 function! { client::Web::new: fn(Option<&std::path::Path>) -> Result<client::Web, client::Error> }
+function! { client::Web::with_identity: fn(Option<&std::path::Path>, Option<(&std::path::Path, &std::path::Path)>) ->
+    Result<client::Web, client::Error> }
 function! { client::Web::with_header: fn(client::Web, http::HeaderName, http::HeaderValue) -> client::Web }
 function! { client::Web::with_response_limit: fn(client::Web, usize) -> client::Web }
 function! { client::Web::with_proxy: fn(client::Web, fn(&http::Uri) -> Result<Option<client::Proxy>, client::Error>) ->
@@ -1063,10 +1206,12 @@ function! { client::Web::post: async fn(&client::Web, &str, &[(&str, &str)]) -> 
     }
 constant! { header::AUDIT: &str }
 constant! { header::COMPUTED_BY: &str }
+constant! { header::COMPUTED_BY_NAME: &str }
 constant! { header::IDEMPOTENCY_KEY: &str }
 constant! { header::IDEMPOTENT_REPLAYED: &str }
 constant! { header::INDEX: &str }
 constant! { header::NODE: &str }
+constant! { header::NODE_NAME: &str }
 constant! { header::NO_FORWARD: &str }
 constant! { header::REQUEST_ID: &str }
 fields! { recipient::DataKey { secret: Option<recipient::PlaintextOrSealed>, ciphertext: Bytes64, key: String, version:
@@ -1084,68 +1229,77 @@ fields! { recipient::RandomRequest { bytes: u32, recipient: Option<Bytes64> } }
 fields! { recipient::Sealed { sealed: Bytes64, ciphertext: Option<Bytes64>, key: String, version: u32; .. } }
 function! { recipient::Sealed::info: fn(&recipient::Sealed, &str, &[u8; 32]) -> Vec<u8> }
 function! { recipient::sealing_info: fn(&str, &str, u32, &[u8; 32]) -> Vec<u8> }
+function! { split_chain: fn(&str) -> _ }
 implement! { (AsRef<[u8]> + Clone + Debug + Default + DeserializeOwned + Display + Eq + From<Vec<u8>> + Hash + PartialEq
     + Send + Serialize + Sync) for Bytes64 }
 implement! { (Clone + Copy + Debug + Default + DeserializeOwned + Display + Eq + From<std::time::SystemTime> + FromStr +
     Hash + Ord + PartialEq + PartialOrd + Send + Serialize + Sync) for Time }
 implement! { (Clone + Copy + Debug + Default + DeserializeOwned + Display + Eq + FromStr + Hash + Ord + PartialEq +
-    PartialOrd + Send + Serialize + Sync) for Export, KeyDerivation, KeyFormat, KeyOrder, Origin, Padding,
-    PlaintextExport, Protection, Span }
+    PartialOrd + Send + Serialize + Sync) for AccessKeyKind, Export, KeyDerivation, KeyFormat, KeyOrder, Origin,
+    Padding, PlaintextExport, Protection, RevocationReason, Span }
 implement! { (Clone + Copy + Debug + Default + DeserializeOwned + Display + Eq + FromStr + PartialEq + Send + Serialize
     + Sync + TryFrom<String>) for SaltLength }
 implement! { (Clone + Copy + Debug + Default + DeserializeOwned + Eq + Extension + PartialEq + Send + Serialize + Sync)
-    for PssSalt, Renewable }
+    for PssSalt, RawVersion, Renewable }
 implement! { (Clone + Copy + Debug + Default + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync) for
-    ReportPeriod, RotateCa, RotateKey, ScheduleDestruction, Survives, TransferLeader, Usage }
+    ReportPeriod, RollOverCa, RotateCa, RotateKey, ScheduleDestruction, Survives, TransferLeader, Usage }
 implement! { (Clone + Copy + Debug + DeserializeOwned + Display + Eq + FromStr + Hash + Ord + PartialEq + PartialOrd +
-    Send + Serialize + Sync) for Algorithm, ApprovalState, AuditReads, AuthMethod, CipherMode, Code, Consistency,
-    Encoding, FormatWaitReason, GrantOperation, HashAlgorithm, HsmKind, HsmState, IssuerKind, JwtAlgorithm, KekState,
-    KeyFinding, KeyRisk, KeyState, LinkKind, LoginMethod, MemberRole, Minting, NamespaceState, Phase, Purpose,
-    RecoveryPath, Role, Scheme, ServeOn, SinkKind, StorageState, SubjectSource, SubjectType, SuccessionCause,
+    Send + Serialize + Sync) for Algorithm, ApprovalState, AuditReads, AuthMethod, CertificateUsage, CipherMode, Code,
+    Consistency, Encoding, FormatWaitReason, GrantOperation, HashAlgorithm, HsmKind, HsmState, IssuerKind, JwtAlgorithm,
+    KekState, KeyFinding, KeyRisk, KeyState, LinkKind, LoginMethod, MemberRole, Minting, NamespaceState, Phase, Purpose,
+    RecoveryPath, Role, Scheme, ServeOn, Severity, SinkKind, StorageState, SubjectSource, SubjectType, SuccessionCause,
     SyslogFraming, TokenKind, TokenParent, TokenRole, TombstoneState, VersionState }
 implement! { (Clone + Copy + Debug + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync) for DryRun,
     FormatWait, HsmSlot, KeyMigration, KmipSettings, Live, RandomRequest, Ready, Rotation, RotationRequest, Settled,
-    Snapshot, Storage }
+    Snapshot, SnapshotProgress, Storage }
 implement! { (Clone + Copy + Debug + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync + TryFrom<String>) for
     AuditRetention }
 implement! { (Clone + Copy + Debug + Display + Eq + PartialEq + Send + Sync + std::error::Error) for NotBase64 }
 implement! { (Clone + Copy + Debug + Eq + PartialEq + Send + Sync) for VaultText<'static> }
 implement! { (Clone + Debug + Default + DeserializeOwned + Eq + Extension + PartialEq + Send + Serialize + Sync) for
-    DerivationContext, IssuerOptions, KmipSettingsPatch, PlaintextExportPatch, PublicKeyPem, ServeOnPatch,
-    SinkTransport, TargetContext }
+    DerivationContext, KmipSettingsPatch, PlaintextExportPatch, PreferredZonePatch, PublicKeyPem, ServeOnPatch,
+    TargetContext, XksKeys }
 implement! { (Clone + Debug + Default + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync) for AcceptExposure,
-    AccessKeys, Activity, ActivityQuery, Agree, Aliases, ApprovalRules, Approvals, Approvers, AuditSettingsPatch,
-    BackupStatus, Bindings, CallContext, CertificateRequest, ClientCertificates, CompromiseRequest, CreateAccessKey,
+    AccessKeys, AcmeBindings, Activity, ActivityQuery, Agree, Aliases, ApprovalRules, Approvals, Approvers,
+    AuditSettingsPatch, BackupStatus, Bindings, CallContext, CertificateAuthorities, CertificateRequest,
+    CertifyDestruction, ClientCertificates, CompromiseRequest, CreateAccessKey, CreateAcmeBinding, CreateCa,
     CreateGrant, CreateKey, CreateMachine, CreateMachineSecret, CreateNamespace, CreateToken, CredentialCheck,
     CsrRequest, Decapsulate, DecideApproval, Decrypt, Derive, Encapsulate, Explain, ExportRequest, ExposedVersions,
     GrantConstraints, Grants, Import, ImportParametersRequest, Inventory, InventoryCounts, IssuerGroups, IssuerLogin,
-    IssuerMfa, IssuerSubject, Issuers, JoinTokens, Joins, KeyBackupRequest, Keys, KeysState, Limits, LimitsPatch,
-    ListKeys, LoginIssuers, Machines, MakeBackup, MakeMac, MigratedVersion, NamespaceCounts, Namespaces, OperationBody,
-    Page, Permissions, Policies, PolicyTest, PrincipalNames, PruneAudit, PutApprovalRule, PutPolicy, Quotas,
-    QuotasPatch, RecoveryKits, Reencrypt, RegisterCertificate, RenewToken, RestoreKey, RotationPatch, SetAttributes,
-    SetTags, Settings, SettingsPatch, Sign, SignRequest, SinkFilter, SinkOptions, StoredRequest, TestPolicy, Token,
-    Tokens, Unwrap, UpdateKey, UpdateNamespace, Verify, VerifyMac, Versions, WhoCan }
+    IssuerMfa, IssuerOptions, IssuerSubject, Issuers, JoinTokens, Joins, KeyBackupRequest, Keys, KeysState, Limits,
+    LimitsPatch, ListKeys, LoginIssuers, Machines, MakeBackup, MakeMac, MigratedVersion, NamespaceCounts, Namespaces,
+    NodeNames, OperationBody, Page, Permissions, Policies, PolicyTest, PrincipalNames, Profiles, PruneAudit,
+    PutApprovalRule, PutPolicy, PutProfile, Quotas, QuotasPatch, RecoveryKits, Reencrypt, RegisterCertificate,
+    RenewToken, RestoreKey, ResumeCredentials, ResumedCredentials, RevokeIssued, RotationPatch, SetAttributes,
+    SetCaCertificate, SetTags, Settings, SettingsPatch, Sign, SignCsr, SignRequest, SinkFilter, SinkOptions,
+    SinkTransport, StoredRequest, SuspendedCredential, SuspendedCredentials, TestPolicy, Token, Tokens, Unwrap,
+    UpdateKey, UpdateNamespace, Verify, VerifyMac, Versions, WhoCan, WhoCould }
 implement! { (Clone + Debug + Default + Eq + From<ServeOn> + PartialEq + Send + Sync) for MoreSettings }
 implement! { (Clone + Debug + Default + Eq + PartialEq + Send + Sync) for ReportFiles, client::Head }
 implement! { (Clone + Debug + DeserializeOwned + Display + Eq + PartialEq + Send + Serialize + Sync + std::error::Error)
     for Problem }
 implement! { (Clone + Debug + DeserializeOwned + Eq + From<&'static std::ops::Range<u64>> + PartialEq + Send + Serialize
     + Sync) for AuditRange }
+implement! { (Clone + Debug + DeserializeOwned + Eq + Ord + PartialEq + PartialOrd + Send + Serialize + Sync) for
+    AccessPeriod }
 implement! { (Clone + Debug + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync) for AccessKey, AccessRecord,
-    ActionCount, Alias, Approval, ApprovalDecision, ApprovalRule, Approve, Attribute, AuditAnchor, AuditConsistency,
-    AuditCopy, AuditEntries, AuditEntry, AuditKey, AuditPruned, AuditSettings, AuditSigners, AuditStatus, AuditTags,
-    AuditText, AwsSettings, BackupRecipient, Binding, Caller, Certificate, Certificates, ChangedCall, Ciphertext,
+    AccessTombstones, AcmeBinding, ActionCount, Alias, Approval, ApprovalDecision, ApprovalKeyUse, ApprovalParameter,
+    ApprovalRule, Approve, Attribute, AuditAnchor, AuditConsistency, AuditCopy, AuditEntries, AuditEntry, AuditKey,
+    AuditPruned, AuditSettings, AuditSigners, AuditStatus, AuditTags, AuditText, AwsSettings, BackupRecipient, Binding,
+    CaCsr, CaVersion, Caller, Certificate, CertificateAuthority, Certificates, ChangedCall, Ciphertext,
     ClientCertificate, ClusterCa, ClusterOperators, ClusterStatus, Compromise, CreateBinding, CreateJoinToken,
-    CreatedMachineSecret, Csr, DataKeyPairRequest, DataKeyRequest, Digest, DraftPolicy, Escrow, Exemption, Explanation,
-    ExposedVersion, Exposure, FormatSwitch, Grant, GrantJoins, HashRequest, Health, ImportParameters, Installation,
-    InstallationGrant, InventoryKey, Issuer, Join, JoinTokenStatus, Jwks, Kek, Key, KeyAttributes, KeyBackup,
-    KeyToRotate, KmipObject, LastDestruction, Link, Login, LoginIssuer, Mac, Machine, MachineSecret, MigrateKey,
-    MinuteStatistics, NameOperators, Namespace, NodeAudit, NodeHsm, NodeLeaving, NodeRecovery, NodeStatus,
-    OutgoingEpoch, PendingApproval, Permitted, PermittedSubject, PinRecoveryKit, Policy, PolicyError, PolicySchema,
-    Principals, PublicKey, PutAlias, PutIssuer, RawCiphertext, RawDecrypt, Reason, RecoveryKit, RecoveryKitStatus,
-    RefuseCredential, Remains, ReportProgress, RevokePrincipal, RotateOperators, SelfSigned, Session, SetPrimary,
-    Signature, SignedStatement, Sink, SinkProgress, Sinks, StateDigest, Statistics, Succession, Tombstone, Tombstones,
-    Transition, UpdateWitnesses, Verified, Version, Witness, WitnessConfig, Witnesses, Wrapped }
+    CreatedMachineSecret, Csr, DataKeyPairRequest, DataKeyRequest, Digest, DraftPolicy, Drill, DrillResult, Escrow,
+    Exemption, Explanation, ExposedVersion, Exposure, Finding, Findings, FormatSwitch, Grant, GrantJoins, HashRequest,
+    Health, ImportParameters, Installation, InstallationGrant, InventoryKey, IssuedCertificate, Issuer, Join,
+    JoinTokenStatus, Jwks, Kek, Key, KeyAttributes, KeyBackup, KeyToRotate, KmipObject, LastDestruction, Link, Login,
+    LoginIssuer, Mac, Machine, MachineSecret, MigrateKey, MinuteStatistics, NameOperators, NamedNode, Namespace,
+    NodeAudit, NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, OutgoingEpoch, PastAccess, PendingApproval, PendingEpoch,
+    Permitted, PermittedSubject, PinRecoveryKit, Policy, PolicyError, PolicySchema, Principals, Profile, PublicKey,
+    PutAlias, PutIssuer, RawCiphertext, RawDecrypt, Reason, RecentKeyUse, RecentKeyUser, RecoveryKit, RecoveryKitStatus,
+    RefuseCredential, Remains, ReportProgress, RevokePrincipal, RevokedCertificate, RotateOperators, SelfSigned,
+    Session, SetPrimary, Signature, SignedStatement, Sink, SinkProgress, Sinks, StateDigest, Statistics, Succession,
+    Tombstone, TombstoneList, Tombstones, Transition, UpdateWitnesses, Verified, Version, Witness, WitnessConfig,
+    Witnesses, Wrapped }
 implement! { (Clone + Debug + DeserializeOwned + PartialEq + Send + Serialize + Sync) for ReportLine }
 implement! { (Clone + Debug + DeserializeOwned + Send + Serialize + Sync) for CreatedToken, JoinToken,
     recipient::DataKeyRequest, recipient::Decrypt, recipient::RandomRequest }
@@ -1153,6 +1307,7 @@ implement! { (Clone + Debug + DeserializeOwned + Send + Sync) for recipient::Sea
 implement! { (Clone + Debug + Display + Eq + PartialEq + Send + Sync + std::error::Error) for SpanError, TimeError,
     UnknownWord }
 implement! { (Clone + Debug + Display + From<Problem> + Send + Sync + std::error::Error) for client::Error }
+implement! { (Clone + Debug + Eq + PartialEq + Send + Serialize + Sync) for LoggedCertificate }
 implement! { (Clone + Debug + Eq + PartialEq + Send + Sync) for client::Place, client::Proxy, client::Repeat }
 implement! { (Clone + Debug + Send + Sync) for client::Builder, client::Client, client::Request, client::Response,
     client::Web }
@@ -1160,9 +1315,10 @@ implement! { (Debug + Default + DeserializeOwned + From<Vec<u8>> + From<zeroize:
     + Sync) for SecretBase64 }
 implement! { (Debug + Default + DeserializeOwned + Send + Serialize + Sync) for CheckCredential, Encrypt,
     SinkOptionsPatch, UpdateSink }
-implement! { (Debug + DeserializeOwned + Send + Serialize + Sync) for CreateSink, CreatedAccessKey, DataKey,
-    DataKeyPair, Derived, KeyMaterial, Plaintext, Random, RawEncrypt, RawPlaintext, RegisteredCertificate, SecretText,
-    SharedSecret, SignInLink, Wrap }
+implement! { (Debug + Default + Send + Sync) for CurrentCertificates }
+implement! { (Debug + DeserializeOwned + Send + Serialize + Sync) for CreateSink, CreatedAccessKey, CreatedAcmeBinding,
+    DataKey, DataKeyPair, Derived, KeyMaterial, Plaintext, Random, RawEncrypt, RawPlaintext, RegisteredCertificate,
+    SecretText, SharedSecret, SignInLink, Wrap }
 implement! { (Debug + Display + Send + Sync + std::error::Error) for body::Malformed }
 implement! { (Debug + Send + Serialize + Sync) for recipient::DataKey, recipient::Plaintext,
     recipient::PlaintextOrSealed, recipient::Random }
