@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 
 pub(crate) use self::report::ChaosReport;
 use crate::build::{DEV_FEATURES, target_directory};
-use crate::released::{self, V0_3};
+use crate::released::{self, V0_4};
 use crate::shell::{Outcome, cargo, root, run};
 use crate::tools;
 
@@ -102,7 +102,7 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     }
     // Build the previous release first, because that overwrites the server in the target directory.
     if mentions("upgrade") && !plan.has_previous_binary {
-        let previous = released::build(V0_3).inspect_err(|failure| {
+        let previous = released::build(V0_4).inspect_err(|failure| {
             eprintln!("warning: continuing without the previous release: {failure}");
         });
         tool.envs(previous);

@@ -21,10 +21,12 @@ pub enum Release {
     V0_2,
     /// Release 0.3, which introduced format version 5 and the Vault, AWS and KMIP APIs.
     V0_3,
+    /// Release 0.4, which introduced format version 6, certificate authorities and the XKS API.
+    V0_4,
 }
 
 impl Release {
-    pub const NEWEST: Self = Self::V0_3;
+    pub const NEWEST: Self = Self::V0_4;
 
     /// Returns the release's abbreviated Git commit hash.
     pub fn commit(self) -> &'static str {
@@ -32,6 +34,7 @@ impl Release {
             Self::V0_1 => "cfb7c36",
             Self::V0_2 => "0935000",
             Self::V0_3 => "8cabff0",
+            Self::V0_4 => "b19741b",
         }
     }
 
@@ -41,6 +44,7 @@ impl Release {
             Self::V0_1 => "0.1.0",
             Self::V0_2 => "0.2.0",
             Self::V0_3 => "0.3.0",
+            Self::V0_4 => "0.4.0",
         }
     }
 

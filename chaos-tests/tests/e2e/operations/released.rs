@@ -4,6 +4,7 @@
 //! is opened in a network namespace with the clock set to just after it was archived: see
 //! [`chaos_tests::isolated`].
 
+pub(crate) mod certificates;
 mod expectations;
 mod make;
 pub(crate) mod protocols;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::dev_cluster::{ClusterArchive, DevCluster, Hsm, binary};
 use chaos_tests::isolated;
-use chaos_tests::joining_node::{NodeFiles, output_text, run};
+use chaos_tests::joining_node::{JoiningNode, NodeFiles, output_text, run};
 use client::Client;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -45,6 +46,7 @@ const SOFTHSM_0_1: Fixture = Fixture { release: Release::V0_1, name: "softhsm", 
 const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
 const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
 const EMBEDDED_0_3: Fixture = Fixture { release: Release::V0_3, ..EMBEDDED_0_1 };
+const EMBEDDED_0_4: Fixture = Fixture { release: Release::V0_4, ..EMBEDDED_0_1 };
 
 impl Fixture {
     fn expectations(self) -> Expectations {
@@ -88,6 +90,11 @@ async fn a_stopped_cluster_of_0_3_opens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_of_0_4_opens() {
+    reopen_stopped("a_stopped_cluster_of_0_4_opens", EMBEDDED_0_4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens() {
     reopen_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
 }
@@ -105,6 +112,11 @@ async fn a_killed_cluster_of_0_2_opens() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_3_opens() {
     reopen_killed("a_killed_cluster_of_0_3_opens", EMBEDDED_0_3, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_4_opens() {
+    reopen_killed("a_killed_cluster_of_0_4_opens", EMBEDDED_0_4, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,6 +147,12 @@ async fn a_killed_cluster_of_0_3_opens_with_an_old_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_4_opens_with_an_old_node() {
+    reopen_killed("a_killed_cluster_of_0_4_opens_with_an_old_node", EMBEDDED_0_4, Replay::Released)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_opens_after_a_year() {
     reopen_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
 }
@@ -150,6 +168,11 @@ async fn a_cluster_of_0_3_opens_after_a_year() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_4_opens_after_a_year() {
+    reopen_after_a_year("a_cluster_of_0_4_opens_after_a_year", EMBEDDED_0_4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_released_backup_restores() {
     backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
 }
@@ -162,6 +185,11 @@ async fn a_backup_of_0_2_restores() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_0_3_restores() {
     backup_restores("a_backup_of_0_3_restores", EMBEDDED_0_3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_0_4_restores() {
+    backup_restores("a_backup_of_0_4_restores", EMBEDDED_0_4).await;
 }
 
 async fn reopen_stopped(test: &str, fixture: Fixture) {
@@ -226,7 +254,25 @@ async fn works_in_the_newest_format(
             .await;
         }
         Release::V0_2 | Release::V0_3 => audit_log_continues(cluster),
+        Release::V0_4 => {
+            audit_log_continues(cluster);
+            evidence_verifies(cluster);
+            past_access_is_listed(cluster, expectations);
+        }
     }
+}
+
+/// Checks that the earlier release's report and destruction certificate still verify.
+fn evidence_verifies(cluster: &DevCluster) {
+    let operators = "data/beside/operators.pem";
+    for folder in ["report", "erasure"] {
+        run_cli(cluster, &format!("report verify data/beside/{folder} --operators {operators}"), 0);
+    }
+}
+
+fn past_access_is_listed(cluster: &DevCluster, expectations: &Expectations) {
+    let printed = run_cli(cluster, &expectations.past.join(" "), 0);
+    assert!(printed.contains(r#""name": "left""#), "the token `left` had access: {printed}");
 }
 
 /// Checks that audit exports from the earlier release still verify, and that the running cluster's
@@ -325,12 +371,46 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     restore_and_decrypt(&expectations, &data, &["--suspend-credentials"]).await;
 }
 
-async fn restore_and_decrypt(expectations: &Expectations, data: &Path, options: &[&str]) {
+/// Restores the later backup of release 0.4, which has its CAs and the other records of format 6.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_format_6_restores() {
+    let expectations = EMBEDDED_0_4.expectations();
+    if !isolated::enter(module_path!(), "a_backup_of_format_6_restores", expectations.at) {
+        return;
+    }
     let scratch = tempfile::tempdir().expect("a folder");
+    let data = EMBEDDED_0_4.archive("-clean").unpack(scratch.path());
+    let options = ["--suspend-credentials"];
+    let (client, _server) = start_restored(&data, "format6.backup", scratch.path(), &options).await;
+    let values = &expectations.values;
+    assert_eq!(
+        decrypt_all(std::slice::from_ref(&client), &expectations, values).await,
+        values.len()
+    );
+    let all = wire::ResumeCredentials { all: true, ..Default::default() };
+    client.resume_credentials(&all).await.expect("the cluster has format 6");
+    let root = TestCaller { client, principal: String::new() };
+    for key in &expectations.keys {
+        let name = key["name"].as_str().expect("the key has a name");
+        let restored = root.call(&format!("GET /v1/keys/{name}")).await.ok();
+        for field in ["id", "state"] {
+            assert_eq!(restored[field], key[field], "{field} of {name}");
+        }
+    }
+    expectations.ca.as_ref().expect("the release has a CA").assert_holds(&root).await;
+}
+
+/// Restores a backup from the archive's `beside` folder onto a new node in `scratch`, and starts it.
+async fn start_restored(
+    data: &Path,
+    backup: &str,
+    scratch: &Path,
+    options: &[&str],
+) -> (Client, JoiningNode) {
     let beside = data.join("beside");
-    let backup = beside.join("whole.backup");
+    let backup = beside.join(backup);
     let identity = beside.join("second.key");
-    let node_files = NodeFiles::create(&scratch.path().join("r1"), "r1", Hsm::Embedded);
+    let node_files = NodeFiles::create(&scratch.join("r1"), "r1", Hsm::Embedded);
     let mut restore = Command::new(binary());
     restore.arg("restore").arg("--config").arg(&node_files.config).arg("--from").arg(&backup);
     restore.arg("--identity").arg(identity);
@@ -351,6 +431,12 @@ async fn restore_and_decrypt(expectations: &Expectations, data: &Path, options: 
         assert!(Instant::now() < deadline, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
+    (client, server)
+}
+
+async fn restore_and_decrypt(expectations: &Expectations, data: &Path, options: &[&str]) {
+    let scratch = tempfile::tempdir().expect("a folder");
+    let (client, server) = start_restored(data, "whole.backup", scratch.path(), options).await;
     let mut values = expectations.values.clone();
     values.retain(|[key, ..]| !expectations.created_after_backup.contains(key));
     assert_eq!(

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use chaos_tests::aws::{Credentials, xks_request};
 use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::history::{Action, Outcome};
@@ -17,14 +18,15 @@ use tokio::task::JoinSet;
 use ttlv::tag;
 use wire::{Code, CreateKey, CreateToken, TokenRole};
 
+use crate::e2e::operations::released::certificates::assert_revoked;
 use crate::e2e::operations::released::protocols::{
-    aws_caller, kmip_connection, send_aws, vault_caller,
+    aws_caller, kmip_connection, send_aws, send_xks, vault_caller,
 };
 use crate::e2e::operations::released::{
     await_newest_format, await_same_state, old_tokens_keep_their_permissions,
 };
 use crate::e2e::support::audit::run_cli;
-use crate::e2e::support::callers::TestCaller;
+use crate::e2e::support::callers::{TestCaller, text};
 use crate::e2e::support::keys::HELLO;
 use crate::e2e::support::{check_history, clients, count_lost_of, figure, size, until_status};
 
@@ -36,6 +38,11 @@ async fn a_cluster_of_0_1_is_upgraded_and_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_0_2_is_upgraded_and_back() {
     upgrade_and_back(Release::V0_2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_3_is_upgraded_and_back() {
+    upgrade_and_back(Release::V0_3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,6 +85,11 @@ async fn upgrade_and_back(release: Release) {
                     format_4_works_through_every_node(&cluster, restarts).await;
                     format_5_works_through_every_node(&cluster, restarts).await;
                 }
+                Release::V0_4 => {
+                    format_4_works_through_every_node(&cluster, restarts).await;
+                    format_5_works_through_every_node(&cluster, restarts).await;
+                    format_6_works_under_every_leader(&cluster, restarts).await;
+                }
             }
             await_same_state(&cluster).await;
             let now = cluster.status().await.format;
@@ -101,7 +113,7 @@ async fn upgrade_and_back(release: Release) {
     let report = work.stop().await;
     match release {
         Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
-        Release::V0_2 | Release::V0_3 => {
+        Release::V0_2 | Release::V0_3 | Release::V0_4 => {
             let root = TestCaller::root(&cluster);
             root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
             root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();
@@ -276,6 +288,48 @@ async fn kmip_round_trip(cluster: &DevCluster, writer: usize, reader: usize) {
     let registered = call(writer, requests::register_aes_256(&material, [])).await;
     let object = call(reader, requests::get(kmip::text(&registered, tag::UNIQUE_IDENTIFIER))).await;
     assert_eq!(kmip::bytes(&object, tag::KEY_MATERIAL), Some(&material[..]));
+}
+
+/// Checks that the features of release 0.4 work midway through an upgrade, with each node as the
+/// leader. What one follower creates is used through the other.
+async fn format_6_works_under_every_leader(cluster: &DevCluster, step: usize) {
+    let nodes = cluster.nodes.len();
+    for leader in 0..nodes {
+        cluster.make_leader(leader).await;
+        let writer = (leader + 1) % nodes;
+        let reader = (leader + 2) % nodes;
+        let name = format!("x{step}-{leader}");
+        xks_round_trip(cluster, writer, reader, &name).await;
+        issue_and_revoke(cluster, writer, reader, &name).await;
+    }
+}
+
+async fn xks_round_trip(cluster: &DevCluster, writer: usize, reader: usize, key: &str) {
+    let root = TestCaller::root(cluster).at(writer);
+    root.key("default", json!({"name": key, "algorithm": "aes-256-raw"})).await;
+    let credentials = Credentials::create_for_xks(&root.client, None).await.expect("an access key");
+    let request = xks_request(key, "encrypt", json!({"plaintext": HELLO}));
+    let encrypted = send_xks(&aws_caller(cluster, writer), &credentials, request).await;
+    let request = xks_request(key, "decrypt", encrypted);
+    let decrypted = send_xks(&aws_caller(cluster, reader), &credentials, request).await;
+    assert_eq!(decrypted["plaintext"], HELLO);
+}
+
+async fn issue_and_revoke(cluster: &DevCluster, writer: usize, reader: usize, ca: &str) {
+    let root = TestCaller::root(cluster).at(writer);
+    root.send("POST /v1/cas", json!({"name": ca, "subject": format!("CN={ca}")})).await.ok();
+    let profile = json!({
+        "requesters": [root.principal], "dns_names": ["*.example"], "usages": ["server"],
+        "max_ttl": "1h",
+    });
+    root.send(&format!("PUT /v1/cas/{ca}/profiles/web"), profile).await.ok();
+    let vault = vault_caller(cluster, reader);
+    let body = json!({"common_name": "www.example"});
+    let issued = vault.send(&format!("PUT /v1/{ca}/issue/web"), body).await.ok();
+    let serial = text(&issued["data"]["serial_number"]);
+    vault.send(&format!("PUT /v1/{ca}/revoke"), json!({"serial_number": serial})).await.ok();
+    let path = format!("/v1/cas/{ca}/versions/1/crl");
+    assert_revoked(&root.at(reader), &path, &serial.replace(':', "")).await;
 }
 
 /// Tries to create a key with a capital letter in its name through each node. Such names are

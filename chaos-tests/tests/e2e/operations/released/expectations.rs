@@ -17,6 +17,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::JoinSet;
 use wire::{Code, Decrypt, ListKeys, Time};
 
+use super::certificates::CaProbe;
 use super::protocols::ProtocolProbes;
 use crate::e2e::support::callers::{TestCaller, TestResponse};
 use crate::e2e::support::figure;
@@ -66,6 +67,10 @@ pub(super) struct Expectations {
     pub(super) key_backup: Option<String>,
     /// The name and the id of a key that was created with [`IDEMPOTENCY_KEY`].
     idempotent: Option<(String, String)>,
+    pub(super) ca: Option<CaProbe>,
+    /// The arguments of a `who-can` command for a past period, which must list the token `left`.
+    #[serde(default)]
+    pub(super) past: Vec<String>,
     #[serde(flatten)]
     protocols: ProtocolProbes,
 }
@@ -175,6 +180,9 @@ pub(super) async fn assert_probes(cluster: &DevCluster, expectations: &Expectati
         assert_eq!(key["id"], *id, "a retry must return the key that the first attempt created");
     }
     expectations.protocols.assert_hold(cluster, node).await;
+    if let Some(ca) = &expectations.ca {
+        ca.assert_holds(&root).await;
+    }
 }
 
 /// Whether `actual` equals `expected`, apart from additional fields and list items at any depth.

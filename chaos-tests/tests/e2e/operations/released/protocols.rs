@@ -1,6 +1,7 @@
-//! Checks that the Vault, AWS and KMIP APIs return what an earlier release returned for its data.
+//! Checks that the Vault, AWS, XKS and KMIP APIs return what an earlier release returned for its
+//! data.
 
-use chaos_tests::aws::AwsCaller;
+use chaos_tests::aws::{AwsCaller, Credentials, xks_request};
 use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::kmip::{self, Connection, Identity, requests};
 use serde::Deserialize;
@@ -21,6 +22,8 @@ pub(super) struct ProtocolProbes {
     access_key: (String, String),
     /// The identifier of a KMIP object, and its key material in hexadecimal.
     kmip: Option<(String, String)>,
+    /// An access key, the name of a key, a response to Encrypt, and its plaintext.
+    xks: Option<([String; 2], String, Value, String)>,
 }
 
 impl ProtocolProbes {
@@ -42,6 +45,12 @@ impl ProtocolProbes {
             let material = kmip::bytes(&object, tag::KEY_MATERIAL).expect("a key");
             assert_eq!(hex::encode(material), *expected, "KMIP object {id}");
         }
+        if let Some(([id, secret], key, encrypted, plaintext)) = self.xks.clone() {
+            let credentials = Credentials { id, secret, region: "eu-west-1".into() };
+            let request = xks_request(&key, "decrypt", encrypted);
+            let response = send_xks(&aws_caller(cluster, node), &credentials, request).await;
+            assert_eq!(response["plaintext"], plaintext, "XKS key {key}");
+        }
     }
 }
 
@@ -60,6 +69,19 @@ pub(crate) fn aws_caller(cluster: &DevCluster, node: usize) -> AwsCaller {
 pub(crate) async fn send_aws(caller: &AwsCaller, operation: &str, body: &Value) -> Value {
     let response = caller.send(operation, body).await.expect("the node responds");
     TestResponse::new(operation.to_owned(), response).body
+}
+
+/// Sends a request from [`xks_request`], which must succeed, and returns the body of the response.
+pub(crate) async fn send_xks(
+    caller: &AwsCaller,
+    credentials: &Credentials,
+    request: (String, Value),
+) -> Value {
+    let path = request.0.clone();
+    let response = caller.send_xks(credentials, request).await.expect("the node responds");
+    let TestResponse { call, response, body } = TestResponse::new(path, response);
+    assert!(response.status.is_success(), "{call}: {body}");
+    body
 }
 
 /// Connects to a node's KMIP listener, with the certificate that `strongroom dev` wrote.
