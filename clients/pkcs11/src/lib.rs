@@ -24,5 +24,7 @@ mod mechanism;
 mod module;
 mod object;
 mod operation;
+#[cfg(test)]
+mod released;
 
 pub use cluster::is_valid_response;

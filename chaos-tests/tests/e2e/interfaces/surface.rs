@@ -3,9 +3,11 @@
 //!
 //! The released interface is recorded in append-only lists in `tests/released/surface`.
 //! `docs/internals/testing.md` explains how a release extends them. The public items of the Rust
-//! packages are checked by `clients/rust/tests/released_api`.
+//! packages are checked by `clients/rust/tests/released_api`, and the PKCS#11 library by
+//! `clients/pkcs11/src/released.rs`.
 
 mod protocols;
+mod unlisted;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,6 +20,7 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::joining_node::output_text;
 use chaos_tests::surface::{self, SurfaceList};
 use client::Request;
+use memchr::memmem;
 use serde_json::Value;
 use wire::{Bytes64, Code, CreateKey, Encrypt};
 
@@ -38,8 +41,8 @@ type Surface = BTreeMap<&'static str, SurfaceList>;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
     // Bootstrap a new cluster instead of resuming a cached one, because some metric labels appear
-    // only on a node's first start.
-    let cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
+    // only on a node's first start. Others appear only on a node that has peers.
+    let cluster = DevCluster::bootstrap(&ClusterOptions::three_nodes()).await;
     let mut current = extract_surface(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
     let values = fs::read_to_string(values).expect("the chart is part of the checkout");
@@ -69,6 +72,13 @@ async fn nothing_released_is_gone() {
     assert!(breaking.is_empty(), "breaking changes since a release:\n  {}", breaking.join("\n  "));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_released_acme_xks_sts_or_pki_route_is_gone() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let breaking = unlisted::breaking_changes(&cluster).await;
+    assert!(breaking.is_empty(), "breaking changes since a release:\n  {}", breaking.join("\n  "));
+}
+
 /// Adds the new routes, commands or other items in `current` to the file `name`, which records the
 /// released public interface. Keeps the file's header comment.
 fn extend(name: &str, current: &SurfaceList) {
@@ -90,7 +100,8 @@ async fn the_lists_hold_all_that_was_released() {
         let lacks = surface::breaking_changes(&actual, &list(name)).join("\n  ");
         assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
     }
-    let failures = [exit_codes(&cluster, &program), configuration(&program)].concat();
+    let routes = unlisted::breaking_changes(&cluster).await;
+    let failures = [routes, exit_codes(&cluster, &program), configuration(&program)].concat();
     assert!(
         failures.is_empty(),
         "the released program does otherwise:\n  {}",
@@ -132,9 +143,8 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> SurfaceList {
         surface::metrics(&text, &mut actual);
     }
     let program = fs::read(program).expect("it is a file");
-    let program = String::from_utf8_lossy(&program);
     for (name, lines) in list("metrics.txt") {
-        if !actual.contains_key(&name) && program.contains(&name) {
+        if !actual.contains_key(&name) && memmem::find(&program, name.as_bytes()).is_some() {
             actual.insert(name, lines);
         }
     }
@@ -159,12 +169,13 @@ fn enum_values() -> SurfaceList {
         };
     }
     all! {
-        Algorithm ApprovalState AuditReads AuthMethod CipherMode Consistency Encoding Export
-        FormatWaitReason GrantOperation HashAlgorithm HsmKind HsmState IssuerKind JwtAlgorithm
-        KekState KeyDerivation KeyFinding KeyFormat KeyOrder KeyRisk KeyState LinkKind LoginMethod
-        MemberRole Minting NamespaceState Origin Padding Phase PlaintextExport Protection Purpose
-        RecoveryPath Role Scheme ServeOn SinkKind StorageState SubjectSource SubjectType
-        SuccessionCause SyslogFraming TokenKind TokenParent TokenRole TombstoneState VersionState
+        AccessKeyKind Algorithm ApprovalState AuditReads AuthMethod CertificateUsage CipherMode
+        Consistency Encoding Export FormatWaitReason GrantOperation HashAlgorithm HsmKind HsmState
+        IssuerKind JwtAlgorithm KekState KeyDerivation KeyFinding KeyFormat KeyOrder KeyRisk
+        KeyState LinkKind LoginMethod MemberRole Minting NamespaceState Origin Padding Phase
+        PlaintextExport Protection Purpose RecoveryPath RevocationReason Role Scheme ServeOn
+        Severity SinkKind StorageState SubjectSource SubjectType SuccessionCause SyslogFraming
+        TokenKind TokenParent TokenRole TombstoneState VersionState
     }
 }
 

@@ -19,13 +19,19 @@ pub(super) async fn vault(cluster: &DevCluster) -> SurfaceList {
     let mut list = SurfaceList::new();
     for mount in ["auth", "secret", "sys", "transit"] {
         let response = caller.call(&format!("GET /v1/{mount}?help=1")).await.ok();
-        let (_, routes) = text(&response["help"]).split_once("\n\n").expect("an introduction");
-        // The fields of a route are on one indented line below it.
-        for route in routes.replace("\n    ", "\t").lines() {
-            let (heading, fields) = route.split_once('\t').unwrap_or((route, ""));
-            let fields = fields.split_whitespace().map(|field| format!("[{field}]"));
-            list.insert(heading.to_owned(), fields.collect());
-        }
+        list.extend(parse_vault_help(text(&response["help"])));
+    }
+    list
+}
+
+pub(super) fn parse_vault_help(help: &str) -> SurfaceList {
+    let mut list = SurfaceList::new();
+    let (_, routes) = help.split_once("\n\n").expect("an introduction");
+    // The fields of a route are on one indented line below it.
+    for route in routes.replace("\n    ", "\t").lines() {
+        let (heading, fields) = route.split_once('\t').unwrap_or((route, ""));
+        let fields = fields.split_whitespace().map(|field| format!("[{field}]"));
+        list.insert(heading.to_owned(), fields.collect());
     }
     list
 }
