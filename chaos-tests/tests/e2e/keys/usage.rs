@@ -81,12 +81,13 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_usage_limit_is_exact() {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
     let client = cluster.client();
     let limit = size("CHAOS_USES", 500);
     let served = AtomicUsize::new(0);
     create(&client, json!({"name": "k", "limits": {"uses": limit}})).await;
-    let callers = (0..clients(16)).map(async |_| {
+    let callers = (0..clients(16) as usize).map(async |number| {
+        let client = client.starting_at(number % 3);
         loop {
             match client.call::<Value>(encrypt()).await {
                 Ok(_) => served.fetch_add(1, Ordering::Relaxed),
