@@ -355,6 +355,16 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     );
 }
 
+/// Runs the sweep in a child process, because the disk layout comes from the environment.
+#[test]
+fn a_crash_with_a_separate_audit_disk_loses_nothing_acknowledged() {
+    let sweep = "tests::sweeps::crash::a_crash_at_every_file_operation_loses_nothing_acknowledged";
+    let mut child = std::process::Command::new(std::env::current_exe().expect("the test binary"));
+    let output = child.args(["--exact", sweep]).env("SWEEP_DISKS", "2").output().expect("it runs");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && printed.contains("ok. 1 passed"), "{printed}");
+}
+
 /// How the crash test detects a deliberately skipped fsync.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum SkippedSyncEffect {
