@@ -38,12 +38,30 @@ macro_rules! scenarios {
 // `command_line.rs` runs the scenario `paused-leader`.
 scenarios!(
     arbiter_leads,
+    clock_jumps,
+    corruption,
     crash_loop,
+    disk_errors,
     distant_nodes,
     failing_disk,
+    flaky_network,
+    hsm_faults,
+    kek_rotation,
     leader_kill,
+    log_corruption,
     lost_state,
+    membership,
+    mixed_versions,
     partitions,
+    preferred_zone,
+    quick,
+    region_loss,
+    revocation,
+    rolling_restart,
+    rolling_upgrade,
+    site_links,
+    site_loss,
+    snapshot_catch_up,
     write_contention,
     zone_loss
 );
@@ -62,43 +80,19 @@ fn partitions_with_followers_computing() {
     run("partitions --serve-on any");
 }
 
-/// These scenarios run only with `--full`, to keep the default tests short.
-mod long {
-    scenarios!(
-        clock_jumps,
-        corruption,
-        disk_errors,
-        flaky_network,
-        hsm_faults,
-        kek_rotation,
-        log_corruption,
-        membership,
-        mixed_versions,
-        preferred_zone,
-        quick,
-        region_loss,
-        revocation,
-        rolling_restart,
-        rolling_upgrade,
-        site_links,
-        site_loss,
-        snapshot_catch_up
-    );
+#[test]
+fn quick_with_followers_computing() {
+    run("quick --serve-on any");
+}
 
-    #[test]
-    fn quick_with_followers_computing() {
-        super::run("quick --serve-on any");
-    }
+#[test]
+fn revocation_with_followers_computing() {
+    run("revocation --serve-on any");
+}
 
-    #[test]
-    fn revocation_with_followers_computing() {
-        super::run("revocation --serve-on any");
-    }
-
-    #[test]
-    fn flaky_network_with_followers_computing() {
-        super::run("flaky-network --serve-on any");
-    }
+#[test]
+fn flaky_network_with_followers_computing() {
+    run("flaky-network --serve-on any");
 }
 
 mod as_root {
