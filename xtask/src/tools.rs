@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, root, run};
 
@@ -66,9 +67,9 @@ pub(crate) fn sbom_tools() -> Outcome<[PathBuf; 2]> {
     Ok([cargo_tool("cargo-auditable", "0.7.7", &[])?, cargo_tool("auditable2cdx", "0.1.0", &[])?])
 }
 
-/// Installs a cargo tool at this version and returns its path. Uses conda-forge's binary if
-/// `micromamba` is on the path, and otherwise compiles the tool with these `options` of `cargo
-/// install`, which takes some minutes.
+/// Installs a cargo tool at this version and returns its path. Uses conda-forge's binary if there is
+/// one, and otherwise compiles the tool with these `options` of `cargo install`, which takes some
+/// minutes.
 fn cargo_tool(name: &str, version: &str, options: &[&str]) -> Outcome<PathBuf> {
     let home = cache()?.join("tools").join(format!("{name}-{version}"));
     let tool = home.join("bin").join(name);
@@ -76,11 +77,9 @@ fn cargo_tool(name: &str, version: &str, options: &[&str]) -> Outcome<PathBuf> {
         return Ok(tool);
     }
     println!("Installing {name} {version} into {}", home.display());
-    if on_path("micromamba") {
-        match conda_environment(&home, &[&format!("{name}={version}")]) {
-            Ok(()) => return Ok(tool),
-            Err(why) => println!("{why}; compiling {name} instead"),
-        }
+    match conda_environment(&home, &[&format!("{name}={version}")]) {
+        Ok(()) => return Ok(tool),
+        Err(why) => println!("{why}; compiling {name} instead"),
     }
     let mut install = cargo(&["install", "--locked", name, "--version", &format!("={version}")]);
     // An optimized build of the tool would take longer than it ever saves.
@@ -90,8 +89,16 @@ fn cargo_tool(name: &str, version: &str, options: &[&str]) -> Outcome<PathBuf> {
     Ok(tool)
 }
 
-/// Installs these packages of conda-forge into `home`.
+/// Installs these packages of conda-forge into `home`, with `micromamba` or else with Python.
 pub(crate) fn conda_environment(home: &Path, packages: &[&str]) -> Outcome {
+    // The checks run in two threads, which must not both create the virtual environment.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _guard = INSTALLING.lock();
+    if !on_path("micromamba") {
+        let python = venv_of("venv-conda", &["xtask/conda/requirements.txt"])?;
+        let mut install = program(python, &["xtask/conda/install.py"]);
+        return run(install.arg(home).args(packages).env("XDG_CACHE_HOME", cache()?));
+    }
     let create = ["create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"];
     run(program("micromamba", &create).arg("--prefix").arg(home).args(packages))
 }
