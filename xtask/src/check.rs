@@ -4,28 +4,40 @@
 use std::thread;
 use std::time::Instant;
 
-use crate::shell::{Failure, Outcome, cargo, on_path, program, root, run};
-use crate::{architecture, book, code_size, porcupine, tools};
+use crate::build::DEV_FEATURES;
+use crate::shell::{Failure, Outcome, cargo, on_path, program, read, root, run};
+use crate::{architecture, book, code_size, porcupine, test, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
-const CHECKS: [Step; 12] = [
+const CHECKS: [Step; 13] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
     ("architecture", architecture::check),
     ("book", || book::build().map(drop)),
     ("clippy", || {
-        run(&mut cargo(&["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))
+        run(&mut cargo(&[
+            "clippy",
+            "--workspace",
+            "--all-targets",
+            DEV_FEATURES,
+            "--",
+            "-Dwarnings",
+        ]))
     }),
     ("deny", || {
         let deny = tools::cargo_deny()?;
         run(&mut program(deny, &["--locked", "check", "licenses", "bans", "sources"]))
     }),
     ("doc", || {
-        // The clippy step enables this feature through the tests. Without it here, cargo would
-        // check tokio and every crate that depends on it a second time.
-        let doc = ["doc", "--workspace", "--no-deps", "--features=tokio/test-util"];
-        run(cargo(&doc).env("RUSTDOCFLAGS", "-D warnings"))
+        // With the features and the environment of the clippy step, cargo reuses that step's output
+        // instead of checking every crate again.
+        let sysroot = read(&mut program("rustc", &["--print=sysroot"]))?;
+        let mut doc = cargo(&["doc", "--workspace", "--no-deps", DEV_FEATURES]);
+        doc.env("RUSTC_WORKSPACE_WRAPPER", format!("{sysroot}/bin/clippy-driver"));
+        doc.env("CLIPPY_ARGS", "-Dwarnings__CLIPPY_HACKERY__");
+        run(doc.env("RUSTDOCFLAGS", "-D warnings"))
     }),
+    ("costs", test::costs::check),
     ("size", code_size::check),
     ("packaging", || {
         let python = tools::python()?;
@@ -57,8 +69,11 @@ const CHECKS: [Step; 12] = [
             "chaos-tests/vault",
             "clients/rust/tests/released_api",
             "docs/using",
+            "xtask/conda",
         ];
         run(&mut program(&python, &lint))?;
+        let types = ["-m", "mypy", "--strict", "--ignore-missing-imports", "--cache-dir=/dev/null"];
+        run(program(&python, &types).arg("xtask/conda"))?;
         for arguments in [
             &["-m", "ruff", "check"][..],
             &["-m", "ruff", "format", "--check"],
@@ -111,8 +126,9 @@ pub(crate) fn check(names: &[String]) -> Outcome {
         steps.retain(|(name, _)| *name != "size");
     }
     // The other checks mostly use one core or wait for downloads, so they run beside the compiler.
-    let (compiling, others): (Vec<_>, Vec<_>) =
-        steps.into_iter().partition(|(name, _)| matches!(*name, "clippy" | "doc" | "size"));
+    let (compiling, others): (Vec<_>, Vec<_>) = steps
+        .into_iter()
+        .partition(|(name, _)| matches!(*name, "clippy" | "doc" | "costs" | "size"));
     conclude(&thread::scope(|scope| {
         let others = scope.spawn(|| run_steps("check", &others));
         [run_steps("check", &compiling), others.join().expect("a check does not panic")].concat()

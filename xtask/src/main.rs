@@ -41,8 +41,8 @@ struct Arguments {
 enum Command {
     /// Runs all static checks without changing any file
     Check {
-        /// Only these steps: fmt, architecture, book, clippy, deny, doc, size, packaging, monitoring,
-        /// python, javascript, go
+        /// Only these steps: fmt, architecture, book, clippy, deny, doc, costs, size, packaging,
+        /// monitoring, python, javascript, go
         steps: Vec<String>,
     },
     /// Applies clippy's suggestions and formats the code
@@ -62,6 +62,9 @@ enum Command {
     /// Injects the bugs listed in xtask/bugs.toml into a copy of the source, and checks that a chaos
     /// scenario or a test catches each
     Bugs {
+        /// Use only the scenarios and tests that CI runs for every commit
+        #[arg(long)]
+        gate: bool,
         /// The bugs from xtask/bugs.toml to inject (default: all)
         names: Vec<String>,
     },
@@ -97,7 +100,7 @@ fn main() -> ExitCode {
         Command::Fix { steps } => check::fix(&steps),
         Command::Test(options) => test::test(&options),
         Command::Chaos { arguments } => return chaos::chaos(&arguments),
-        Command::Bugs { names } => bugs::find(&names),
+        Command::Bugs { gate, names } => bugs::find(&names, gate),
         Command::Fuzz { targets, seconds } => fuzz::fuzz(&targets, seconds),
         Command::Measure { list: false, name: Some(name), sizes } => {
             measure::measure(&name, &sizes)

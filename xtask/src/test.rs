@@ -1,230 +1,143 @@
 //! `test`: installs what the selected tests need, runs them with cargo-nextest, and reports the result.
 
+pub(crate) mod costs;
+mod nextest;
+mod options;
+pub(crate) mod plan;
 mod report;
 mod requirements;
+mod share;
+mod speed;
+pub(crate) mod table;
+mod tier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::{self, Write as _};
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use serde_json::Value;
-
+use self::nextest::{DOCTESTS, Packages};
+pub(crate) use self::options::Options;
+use self::plan::Plan;
 pub(crate) use self::report::Counts;
-use self::requirements::{REQUIREMENTS, Tier, Variables};
-use crate::build::{DEV_FEATURES, build_dev_server, target_directory};
-use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run, run_and_inspect};
-use crate::tools;
-
-/// During tests, the server's long fixed delays are divided by this factor. See
-/// `model/types/src/long_wait.rs`.
-const WAIT_DIVISOR: &str = "3";
-
-#[derive(clap::Args)]
-pub(crate) struct Options {
-    /// Also run the slow tests, and those that need root, containers, binaries of earlier releases or
-    /// large third-party clients
-    #[arg(long)]
-    full: bool,
-    /// Run only the slow tests: those that take long, or need SoftHSM, Node.js, a browser or another
-    /// system package
-    #[arg(long, conflicts_with_all = ["full", "filters"])]
-    slow: bool,
-    /// Run only the tests whose names contain one of these
-    filters: Vec<String>,
-    /// Options for `cargo nextest run`, such as `--no-capture` or `--stress-count 20`
-    #[arg(last = true)]
-    nextest_arguments: Vec<String>,
-}
-
-impl Options {
-    /// Whether this run includes the tests of `tier` that match its filters.
-    fn includes(&self, tier: Tier) -> bool {
-        match tier {
-            Tier::Default => !self.slow,
-            Tier::Slow => self.slow || self.full || !self.filters.is_empty(),
-            Tier::Full => self.full,
-        }
-    }
-}
+use self::table::{Row, Table};
+use crate::build::{build_dev_server, target_directory};
+use crate::shell::{Failure, Outcome, program, read, run};
 
 pub(crate) fn test(options: &Options) -> Outcome {
     let start = Instant::now();
-    // nextest would build the tests too, but without showing progress.
-    run(&mut cargo(&["build", "--workspace", "--tests", "--bin=strongroom", DEV_FEATURES]))?;
-    let filters = &options.filters;
-    let tests = list(filters)?;
-    if filters.is_empty() {
-        requirements::check_patterns(&tests)?;
+    let table = table::load()?;
+    let share = if options.ci {
+        share::choose(&table, &read(&mut program("git", &["rev-parse", "HEAD"]))?)
+    } else {
+        BTreeSet::new()
+    };
+    let is_selected = |(test, row): &(String, Row)| {
+        options.matches(test) && (options.includes(row.tier) || share.contains(test))
+    };
+    let matching = table.clone().into_iter().filter(|(test, _)| options.matches(test));
+    let (selected, left_out): (Table, Table) = matching.partition(is_selected);
+    if options.list {
+        for (test, row) in &selected {
+            writeln!(io::stdout(), "{}\t{test}", row.tier)?;
+        }
+        return Ok(());
     }
-    let plan = Plan::provide(tests, options);
-    // Build the server again, because the previous step may have built an earlier release, which
-    // overwrites the binary in the target directory.
-    let server = build_dev_server()?;
+
+    // A test that is being recorded may have no row yet, so its package is unknown.
+    let has_benchmarks = options.record || selected.keys().any(|test| nextest::is_benchmark(test));
+    let packages = if has_benchmarks { Packages::All } else { Packages::WithoutBenchmarks };
+    let built = nextest::build_and_list(packages)?.into_iter().map(|test| {
+        let row = table.get(&test).cloned().unwrap_or_default();
+        (test, row)
+    });
+    let mut plan = Plan::provide(built.filter(is_selected).collect());
+    // A renamed test must not leave the gate unnoticed.
+    for test in selected.into_keys().filter(|test| !plan.tests.contains_key(test)) {
+        let why = format!("it does not exist: rename or delete its row in {}", table::PATH);
+        plan.cannot_run.entry(test).or_insert(why);
+    }
+    let folder = target_directory()?.join("test-run");
+    let mut commands = commands(&plan, packages, options, &folder)?;
     let prepared = start.elapsed();
 
-    let folder = target_directory()?.join("test-run");
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fs::create_dir_all(&folder)?;
-    let mut command = nextest("run", filters)?;
-    command.args(["--filterset", &plan.filterset()]);
-    // Run two tests per core, because cluster tests spend much of their time waiting.
-    let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
-    command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_arguments);
-    command.envs(plan.variables).env("STRONGROOM_BIN", server);
-    command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
-    command.env("CHAOS_WAIT_DIVISOR", WAIT_DIVISOR);
-    if !is_root() {
-        command.env("CHAOS_DUMPABLE", "1");
-    }
-    let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run_nextest(&mut command) };
+    let (outcomes, scale) =
+        speed::measure_during(|| commands.iter_mut().map(run).collect::<Vec<_>>())?;
     let results = report::parse(&fs::read_to_string(folder.join("times")).unwrap_or_default());
     fs::write(folder.join("times.tsv"), report::table(&results))?;
-    let mut counts = report::count(&plan.tests, &results);
-    if filters.is_empty() && !options.slow {
-        // nextest does not run examples in doc comments.
-        let doctests =
-            run_and_inspect(&mut cargo(&["test", "--workspace", "--doc", DEV_FEATURES]), |line| {
-                counts.add(line);
-            });
-        outcome = outcome.and(doctests);
-    }
-
     println!("\n{}", report::slowest(&results));
     println!("The times of all tests are in {}", folder.join("times.tsv").display());
-    println!("{prepared:.0?} to install and build, {:.0?} in total", start.elapsed());
-    for (tier, option) in [(Tier::Slow, "--slow"), (Tier::Full, "--full")] {
-        let count = plan.left_out.values().filter(|other| **other == tier).count();
-        if count > 0 {
-            println!("{count} more tests run with `cargo xtask test {option}`");
-        }
+    let measured = report::costs(&results, scale);
+    if options.record {
+        record_costs(&measured)?;
+    } else {
+        print_outdated_costs(&table, &measured);
     }
-    let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    println!("{prepared:.0?} to install and build, {:.0?} in total", start.elapsed());
+    print!("{}", report::left_out(&left_out, options.ci));
+
+    let counts = report::count(&plan.tests.keys().cloned().collect(), &results);
+    let is_ci = options.ci || std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     let (text, passed) = report::conclude(counts, &plan.cannot_run, options.full || is_ci);
     println!("{text}");
-    outcome?;
+    outcomes.into_iter().collect::<Outcome>()?;
     if passed { Ok(()) } else { Err(Failure("tests failed, or none ran".into())) }
 }
 
-/// The tests to run or skip, and the environment that they need. Each test is identified by its
-/// binary's name and its own name, separated by a space.
-#[derive(Default)]
-struct Plan {
-    tests: BTreeSet<String>,
-    variables: Variables,
-    /// Maps each test that this machine cannot run to the reason.
-    cannot_run: BTreeMap<String, String>,
-    /// Maps each test that this run does not include to its tier.
-    left_out: BTreeMap<String, Tier>,
-    /// The Docker daemon for the container tests, if any are selected. Dropping it stops the
-    /// daemon.
-    engine: Option<Engine>,
-}
-
-impl Plan {
-    /// Selects the tests that `options` include, and installs their tools.
-    fn provide(tests: BTreeSet<String>, options: &Options) -> Self {
-        let mut plan = Self::default();
-        for test in tests {
-            let tier = Tier::of(&test);
-            if options.includes(tier) {
-                plan.tests.insert(test);
-            } else {
-                plan.left_out.insert(test, tier);
-            }
-        }
-        for requirement in REQUIREMENTS {
-            let needs_it = |test: &String| requirement.applies_to(test);
-            if !plan.tests.iter().any(needs_it) {
-                continue;
-            }
-            match requirement.install(&mut plan.engine) {
-                Ok(variables) => plan.variables.extend(variables),
-                Err(Failure(why)) => {
-                    let affected = plan.tests.extract_if(.., needs_it);
-                    plan.cannot_run.extend(affected.map(|test| (test, why.clone())));
-                }
-            }
-        }
-        plan
+/// Returns the commands that run the planned tests. They keep their files in `folder`, which is
+/// emptied first.
+fn commands(
+    plan: &Plan,
+    packages: Packages,
+    options: &Options,
+    folder: &Path,
+) -> Outcome<Vec<Command>> {
+    // Build the server again, because the plan may have built an earlier release, which overwrites
+    // the binary in the target directory.
+    let server = build_dev_server()?;
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
     }
-
-    /// Returns a nextest filter expression for exactly the tests to run. It lists the smaller set,
-    /// because Linux limits one argument to 128 KiB.
-    fn filterset(&self) -> String {
-        let excluded: Vec<_> = self.left_out.keys().chain(self.cannot_run.keys()).collect();
-        if self.tests.len() < excluded.len() {
-            any_of(&self.tests)
-        } else {
-            format!("all() - ({})", any_of(excluded))
-        }
+    fs::create_dir_all(folder)?;
+    let mut tests = plan.tests.clone();
+    let mut commands = Vec::new();
+    if tests.remove(DOCTESTS).is_some() {
+        commands.push(nextest::doctest_command()?);
     }
-}
-
-/// Returns a nextest filter expression that matches these tests.
-fn any_of<'a>(tests: impl IntoIterator<Item = &'a String>) -> String {
-    let names = tests.into_iter().filter_map(|name| name.split_once(' '));
-    names.fold("none()".to_owned(), |set, (binary, test)| {
-        format!("{set} | (binary_id(={binary}) & test(={test}))")
-    })
-}
-
-fn nextest(subcommand: &str, filters: &[String]) -> Outcome<Command> {
-    let mut command = program(tools::cargo_nextest()?, &["nextest", subcommand, "--workspace"]);
-    command.args(["--tests", DEV_FEATURES, "--cargo-quiet"]).args(filters);
-    Ok(command)
-}
-
-/// Runs nextest without printing its command line, which contains a very long test filter.
-fn run_nextest(command: &mut Command) -> Outcome {
-    let status = command.status()?;
-    if status.success() { Ok(()) } else { Err(Failure(format!("cargo nextest failed: {status}"))) }
-}
-
-/// The tests that match the filters and are not marked `#[ignore]`.
-fn list(filters: &[String]) -> Outcome<BTreeSet<String>> {
-    let listed = read(nextest("list", filters)?.args(["--message-format", "json"]))?;
-    let listed: Value = serde_json::from_str(&listed)
-        .map_err(|error| Failure(format!("cargo nextest list: {error}")))?;
-    let mut tests = BTreeSet::new();
-    for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
-        let cases = suite["testcases"].as_object().into_iter().flatten();
-        let matching = cases.filter(|(_, case)| case["filter-match"]["status"] == "matches");
-        tests.extend(matching.map(|(test, _)| format!("{binary} {test}")));
+    if !tests.is_empty() {
+        let mut command = nextest::run_command(packages, &tests, folder)?;
+        command.args(&options.nextest_arguments).envs(plan.variables.clone());
+        command.env("STRONGROOM_BIN", server).env("CHAOS_TEMPLATES", folder.join("clusters"));
+        commands.push(command);
     }
-    Ok(tests)
+    for command in &mut commands {
+        command.env("TEST_TIMES", folder.join("times"));
+    }
+    Ok(commands)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn record_costs(measured: &BTreeMap<String, f64>) -> Outcome {
+    // Read the table again, to keep the edits that were made during the run.
+    let mut table = table::load()?;
+    costs::record(&mut table, measured);
+    table::save(&table)?;
+    println!("Recorded the costs of {} tests in {}", measured.len(), table::PATH);
+    Ok(())
+}
 
-    #[test]
-    fn the_default_and_slow_runs_divide_the_tests_that_do_not_need_full() {
-        for (full, slow, filters, expected) in [
-            (false, false, vec![], [true, false, false]),
-            (false, true, vec![], [false, true, false]),
-            (false, false, vec!["name".to_owned()], [true, true, false]),
-            (true, false, vec![], [true, true, true]),
-        ] {
-            let options = Options { full, slow, filters, nextest_arguments: Vec::new() };
-            let included = [Tier::Default, Tier::Slow, Tier::Full].map(|it| options.includes(it));
-            assert_eq!(included, expected, "{full} {slow} {:?}", options.filters);
-        }
-    }
-
-    #[test]
-    fn the_filter_selects_the_planned_tests() {
-        let plan = |tests: &[&str], left_out: &[&str]| Plan {
-            tests: tests.iter().map(|test| format!("bin {test}")).collect(),
-            left_out: left_out.iter().map(|test| (format!("bin {test}"), Tier::Slow)).collect(),
-            ..Plan::default()
-        };
-        let only_a = "none() | (binary_id(=bin) & test(=a))";
-        assert_eq!(plan(&["a"], &["b", "c"]).filterset(), only_a);
-        assert_eq!(plan(&["b", "c"], &["a"]).filterset(), format!("all() - ({only_a})"));
+fn print_outdated_costs(table: &Table, measured: &BTreeMap<String, f64>) {
+    let recorded: f64 = measured.keys().filter_map(|test| table.get(test)?.cost).sum();
+    println!(
+        "Scaled to the reference machine, the passed tests cost {:.0} s; {} records {:.0} s.",
+        measured.values().sum::<f64>().abs(),
+        table::PATH,
+        recorded.abs()
+    );
+    let outdated = costs::outdated(table, measured);
+    if !outdated.is_empty() {
+        println!("These costs are out of date. `cargo xtask test --record NAME` updates one:");
+        println!("  {}", outdated.join("\n  "));
     }
 }

@@ -4,24 +4,15 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-
 use super::SWITCH;
 use super::source::{SERVER_ARGUMENTS, SourceCopy};
 use crate::chaos::{ChaosReport, TOOL};
 use crate::porcupine;
 use crate::shell::{Failure, Outcome, program, run};
+use crate::test::plan::SERVER_VARIABLES;
 
 /// A fixed seed gives the runs with and without a bug the same fault schedule.
 const SEED: &str = "1";
-
-/// The scenario that must catch a bug. The header of `xtask/bugs.toml` describes the fields.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ScenarioDetector {
-    pub(super) scenario: String,
-    pub(super) checks: Vec<String>,
-}
 
 /// Runs chaos scenarios against the server that contains the bugs.
 pub(super) struct ScenarioRunner {
@@ -45,8 +36,12 @@ impl ScenarioRunner {
     }
 
     /// Returns which checks caught the bug, or an error if none of the expected checks did.
-    pub(super) fn catch(&mut self, bug: &str, detector: &ScenarioDetector) -> Outcome<String> {
-        let ScenarioDetector { scenario, checks } = detector;
+    pub(super) fn catch(
+        &mut self,
+        bug: &str,
+        scenario: &str,
+        checks: &[String],
+    ) -> Outcome<String> {
         if !self.passed_without_bug.contains(scenario) {
             let out = self.reports.join(format!("no-bug-{scenario}"));
             let verdict = self.run(scenario, "", &out)?.verdict;
@@ -54,7 +49,7 @@ impl ScenarioRunner {
                 let out = out.display();
                 return Err(Failure(format!("without a bug, the verdict is {verdict}: see {out}")));
             }
-            self.passed_without_bug.insert(scenario.clone());
+            self.passed_without_bug.insert(scenario.to_owned());
         }
         let out = self.reports.join(bug);
         let violations = self.run(scenario, bug, &out)?.violations(checks);
@@ -79,7 +74,7 @@ impl ScenarioRunner {
         let log = File::create(&log_path)?;
         let file = format!("chaos-tests/scenarios/{scenario}.toml");
         let mut tool = program(&self.tool, &[&file, "--seed", SEED, "--binary"]);
-        tool.arg(&self.server).arg("--out").arg(out).env(SWITCH, bug);
+        tool.arg(&self.server).arg("--out").arg(out).env(SWITCH, bug).envs(SERVER_VARIABLES);
         let status = tool.stdout(log.try_clone()?).stderr(log).status()?;
         let report = ChaosReport::load(out).map_err(|failure| {
             Failure(format!("{failure}\n{TOOL} ended with {status}: see {}", log_path.display()))

@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::table::Table;
+use super::tier::Tier;
+
 const SLOWEST_SHOWN: usize = 10;
 
 /// One test's outcome and duration, as recorded by the wrapper script `.config/time-test.sh`.
@@ -45,6 +48,32 @@ pub(super) fn slowest(results: &[TestResult]) -> String {
     let cpu: f64 = results.iter().map(|result| result.cpu_seconds).sum();
     let slowest = table(&results[..results.len().min(SLOWEST_SHOWN)]);
     format!("The slowest tests:\n{slowest}All tests used {:.0} s of CPU time.", cpu.abs())
+}
+
+/// Returns the mean CPU time of each test's passed runs, multiplied by `scale`.
+pub(super) fn costs(results: &[TestResult], scale: f64) -> BTreeMap<String, f64> {
+    let mut totals: BTreeMap<String, (f64, f64)> = BTreeMap::new();
+    for result in results.iter().filter(|result| result.passed) {
+        let (seconds, runs) = totals.entry(result.test.clone()).or_default();
+        *seconds += result.cpu_seconds;
+        *runs += 1.0;
+    }
+    totals.into_iter().map(|(test, (seconds, runs))| (test, scale * seconds / runs)).collect()
+}
+
+/// Says how many slow and full tests a run left out. With `lists_names`, it also names each one.
+pub(super) fn left_out(tests: &Table, lists_names: bool) -> String {
+    let mut text = String::new();
+    for (test, row) in tests.iter().filter(|(_, row)| lists_names && row.tier != Tier::Default) {
+        let _ = writeln!(text, "NOT RUN ({}): {test}", row.tier);
+    }
+    for (tiers, option) in [(&[Tier::Gate, Tier::Slow][..], "--slow"), (&[Tier::Full], "--full")] {
+        let count = tests.values().filter(|row| tiers.contains(&row.tier)).count();
+        if count > 0 {
+            let _ = writeln!(text, "{count} more tests run with `cargo xtask test {option}`");
+        }
+    }
+    text
 }
 
 /// Counts the passed and failed tests. A selected test with no recorded result counts as failed,
@@ -134,6 +163,21 @@ mod tests {
         let (text, passed) = conclude(two, &cannot_run, true);
         assert!(!passed && text.ends_with("root\ntotal: 2 passed, 1 failed, 0 skipped"), "{text}");
         assert!(!conclude(Counts::default(), &cannot_run, false).1, "no test ran");
+    }
+
+    #[test]
+    fn a_cost_is_the_scaled_mean_of_the_passed_runs() {
+        let results = parse("0 9 1 1 bin a\n0 9 3 1 bin a\n1 9 50 0 bin a\n1 9 1 0 bin b\n");
+        assert_eq!(costs(&results, 0.5), [("bin a".to_owned(), 1.5)].into());
+    }
+
+    #[test]
+    fn ci_names_the_tests_that_it_left_out() {
+        let rows = "bin a default 1 shared -\nbin b slow 1 shared -";
+        let tests = crate::test::table::parse(rows).unwrap();
+        let count = "1 more tests run with `cargo xtask test --slow`\n";
+        assert_eq!(left_out(&tests, false), count);
+        assert_eq!(left_out(&tests, true), format!("NOT RUN (slow): bin b\n{count}"));
     }
 
     #[test]
