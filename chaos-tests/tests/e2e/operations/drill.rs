@@ -117,9 +117,10 @@ struct ReleasedBackup(TempDir);
 impl ReleasedBackup {
     fn unpack() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let mut tar = std::process::Command::new("tar");
-        tar.args(["-xf", "tests/released/stored/8cabff0/embedded-clean.tar.xz", "-C"]);
-        assert!(tar.arg(folder.path()).arg("embedded-clean/beside").status().unwrap().success());
+        // `tar` would need the `xz` program, which a minimal system lacks.
+        let mut tar = std::process::Command::new("python3");
+        tar.args(["-m", "tarfile", "-e", "tests/released/stored/8cabff0/embedded-clean.tar.xz"]);
+        assert!(tar.arg(folder.path()).status().unwrap().success());
         Self(folder)
     }
 

@@ -17,7 +17,9 @@ fn a_damaged_or_missing_version_fails_the_drill() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _context = runtime.enter();
     let folder = tempfile::tempdir().unwrap();
-    let tar = Command::new("tar").args(["-xf", RELEASED, "-C"]).arg(folder.path()).status();
+    // `tar` would need the `xz` program, which a minimal system lacks.
+    let tar =
+        Command::new("python3").args(["-m", "tarfile", "-e", RELEASED]).arg(folder.path()).status();
     assert!(tar.unwrap().success());
     let beside = folder.path().join("embedded-clean/beside");
     let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
