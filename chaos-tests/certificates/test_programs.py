@@ -34,6 +34,7 @@ def folder(tmp_path_factory):
 @pytest.mark.parametrize(
     ("client", "file"),
     [("certbot", "certbot/live/api.shop.example/cert.pem"), ("lego", "lego/certificates/mail.shop.example.crt")],
+    ids=["certbot", "lego"],
 )
 def test_a_client_obtains_renews_and_revokes_while_leaders_are_killed(folder, client, file):
     commands = recipe(client).replace(f"\n{client} ", f"\nkill_the_leader\n{client} ")

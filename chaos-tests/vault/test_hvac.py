@@ -3,10 +3,12 @@
 import base64
 import hashlib
 import hmac
+import json
 import os
 
 import hvac
 import pytest
+from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding
 from hvac.exceptions import Forbidden, InvalidPath, InvalidRequest
@@ -158,3 +160,15 @@ def test_child_tokens_and_namespaces(client, transit):
     team.create_key("theirs")
     assert team.list_keys()["data"]["keys"] == ["theirs"]
     assert "theirs" not in transit.list_keys()["data"]["keys"]
+
+
+def test_pki_issues_a_certificate(client):
+    strongroom("ca", "create", "pki", "--subject", "CN=Issuer")
+    caller = json.loads(strongroom("whoami", "-o", "json"))["principal"]
+    limits = ["--max-ttl", "24h", "--dns-name", "*.shop.example"]
+    strongroom("ca", "profile", "put", "pki", "web", "--requester", caller, *limits)
+    issued = client.secrets.pki.generate_certificate("web", "www.shop.example")["data"]
+    certificate = x509.load_pem_x509_certificate(issued["certificate"].encode())
+    certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(issued["issuing_ca"].encode()))
+    key = serialization.load_pem_private_key(issued["private_key"].encode(), None)
+    assert key.public_key() == certificate.public_key()

@@ -16,6 +16,8 @@ python_tests! {
     python_finds_certificates_and_lists_valid: "test_authority.py", 1;
     python_speaks_acme: "test_acme.py", 3;
     python_runs_real_programs: "test_programs.py", 3;
+    certbot_obtains_renews_and_revokes:
+        "test_programs.py::test_a_client_obtains_renews_and_revokes_while_leaders_are_killed[certbot]", 3;
 }
 
 /// Creates the CA `a`, and returns the serial number of a certificate from it.

@@ -215,6 +215,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement { name: "age", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::AGE]) },
     Requirement { name: "curl", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::CURL]) },
+    Requirement { name: "jq", lowest_tier: Tier::Gate, provide: |_| packages(&[("jq", "jq")]) },
     Requirement {
         name: "identity-providers",
         lowest_tier: Tier::Gate,

@@ -9,10 +9,22 @@ use chaos_tests::requirements::tool;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_python_client_passes_its_tests() {
+    run_tests(&ClusterOptions::three_nodes(), &[]).await;
+}
+
+/// These files need no system package.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_python_client_passes_its_basic_tests() {
+    let files = ["tests/test_client.py", "tests/test_released_names.py"];
+    run_tests(&ClusterOptions::default(), &files).await;
+}
+
+/// Runs the tests in `files`, or all if it is empty.
+async fn run_tests(options: &ClusterOptions, files: &[&str]) {
     let python = tool("STRONGROOM_CLIENT_PYTHON");
-    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+    let cluster = DevCluster::start(options).await;
     let mut tests = Command::new(python);
-    tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);
+    tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]).args(files);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));
     tests.env("STRONGROOM_DEV", cluster.folder().join("data")).env("STRONGROOM_BIN", binary());
     let output = tests.output().expect("the process runs");
