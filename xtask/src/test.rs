@@ -40,6 +40,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     let matching = table.clone().into_iter().filter(|(test, _)| options.matches(test));
     let (selected, left_out): (Table, Table) = matching.partition(is_selected);
     if options.list {
+        require_any(&selected, &left_out)?;
         for (test, row) in &selected {
             writeln!(io::stdout(), "{}\t{test}", row.tier)?;
         }
@@ -53,7 +54,9 @@ pub(crate) fn test(options: &Options) -> Outcome {
         let row = table.get(&test).cloned().unwrap_or_default();
         (test, row)
     });
-    let mut plan = Plan::provide(built.filter(is_selected).collect());
+    let tests = built.filter(is_selected).collect();
+    require_any(&tests, &left_out)?;
+    let mut plan = Plan::provide(tests);
     // A renamed test must not leave the gate unnoticed.
     for test in selected.into_keys().filter(|test| !plan.tests.contains_key(test)) {
         let why = format!("it does not exist: rename or delete its row in {}", table::PATH);
@@ -84,6 +87,20 @@ pub(crate) fn test(options: &Options) -> Outcome {
     println!("{text}");
     outcomes.into_iter().collect::<Outcome>()?;
     if passed { Ok(()) } else { Err(Failure("tests failed, or none ran".into())) }
+}
+
+/// Fails if no test is selected. `left_out` has the tests of other tiers whose names match.
+fn require_any(selected: &Table, left_out: &Table) -> Outcome {
+    if !selected.is_empty() {
+        return Ok(());
+    }
+    Err(Failure(match left_out.first_key_value() {
+        Some((test, row)) => format!(
+            "no test is selected: {test} is in the {} tier. Use `--full` to select from all tiers",
+            row.tier
+        ),
+        None => format!("no test has such a name: {} lists the tests", table::PATH),
+    }))
 }
 
 /// Returns the commands that run the planned tests. They keep their files in `folder`, which is
@@ -121,9 +138,12 @@ fn commands(
 fn record_costs(measured: &BTreeMap<String, f64>) -> Outcome {
     // Read the table again, to keep the edits that were made during the run.
     let mut table = table::load()?;
+    for test in measured.keys().filter(|test| !table.contains_key(*test)) {
+        println!("Adding {test} to the default tier, without tools");
+    }
     costs::record(&mut table, measured);
     table::save(&table)?;
-    println!("Recorded the costs of {} tests in {}", measured.len(), table::PATH);
+    println!("Costs recorded in {}: {}", table::PATH, measured.len());
     Ok(())
 }
 

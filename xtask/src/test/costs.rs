@@ -20,7 +20,7 @@ const OUTDATED_SECONDS: f64 = 2.0;
 pub(crate) fn check() -> Outcome {
     let table = table::load()?;
     for Budget { name, used, limit } in budgets(&table) {
-        println!("{name} costs {used:.0} CPU seconds, of a budget of {limit}");
+        println!("{name} costs {used:.1} CPU seconds, of a budget of {limit}");
     }
     // The budgets come first, because listing the tests has to build them.
     let mut problems = exceeded_budgets(&table);

@@ -13,7 +13,7 @@ pub(crate) struct Options {
     /// default tests
     #[arg(long, group = "tiers")]
     pub(super) ci: bool,
-    /// Run only the slow tests, including the gate: those that take long, or need SoftHSM, Node.js,
+    /// Run only the gate and the slow tier: the tests that take long, or need SoftHSM, Node.js,
     /// a browser or another system package
     #[arg(long, group = "tiers")]
     slow: bool,

@@ -70,7 +70,7 @@ pub(super) fn left_out(tests: &Table, lists_names: bool) -> String {
     for (tiers, option) in [(&[Tier::Gate, Tier::Slow][..], "--slow"), (&[Tier::Full], "--full")] {
         let count = tests.values().filter(|row| tiers.contains(&row.tier)).count();
         if count > 0 {
-            let _ = writeln!(text, "{count} more tests run with `cargo xtask test {option}`");
+            let _ = writeln!(text, "Tests left out that `cargo xtask test {option}` runs: {count}");
         }
     }
     text
@@ -175,7 +175,7 @@ mod tests {
     fn ci_names_the_tests_that_it_left_out() {
         let rows = "bin a default 1 shared -\nbin b slow 1 shared -";
         let tests = crate::test::table::parse(rows).unwrap();
-        let count = "1 more tests run with `cargo xtask test --slow`\n";
+        let count = "Tests left out that `cargo xtask test --slow` runs: 1\n";
         assert_eq!(left_out(&tests, false), count);
         assert_eq!(left_out(&tests, true), format!("NOT RUN (slow): bin b\n{count}"));
     }

@@ -22,7 +22,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// meanwhile to the reference machine.
 pub(super) fn measure_during<T>(job: impl FnOnce() -> T) -> io::Result<(T, f64)> {
     let (running, finished) = mpsc::channel::<()>();
-    let sampler = thread::spawn(move || {
+    let sample = move || {
         let mut samples = 0;
         while finished.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout)
             || samples < SAMPLES_MIN
@@ -33,10 +33,13 @@ pub(super) fn measure_during<T>(job: impl FnOnce() -> T) -> io::Result<(T, f64)>
         let seconds = cpu_seconds(&fs::read_to_string("/proc/thread-self/stat")?)
             .ok_or_else(|| io::Error::other("/proc/thread-self/stat reports no CPU time"))?;
         io::Result::Ok(REFERENCE_SECONDS * f64::from(samples) / seconds)
-    });
-    let result = job();
-    drop(running);
-    Ok((result, sampler.join().expect("the workload does not panic")?))
+    };
+    thread::scope(|scope| {
+        let sampler = scope.spawn(sample);
+        let result = job();
+        drop(running);
+        Ok((result, sampler.join().expect("the workload does not panic")?))
+    })
 }
 
 /// Allocates, formats and compares in unoptimized code, as the servers under test do.

@@ -63,7 +63,7 @@ pub(crate) fn scenario_row<'a>(table: &'a Table, scenario: &str) -> Option<&'a R
 
 pub(crate) fn load() -> Outcome<Table> {
     let text = fs::read_to_string(root().join(PATH));
-    parse(&text.map_err(|error| Failure(format!("{PATH}: {error}")))?)
+    parse(&text.map_err(|error| Failure(format!("{PATH} must be a UTF-8 file: {error}")))?)
 }
 
 pub(super) fn save(table: &Table) -> Outcome {
@@ -89,7 +89,12 @@ pub(crate) fn parse(text: &str) -> Outcome<Table> {
 
 fn parse_row(fields: &[&str]) -> Outcome<(String, Row)> {
     let [binary, test, tier, cost, cores, tools] = *fields else {
-        return Err(Failure(format!("a row must have the fields {}", COLUMNS.join(", "))));
+        return Err(Failure(format!(
+            "a row must have the fields {}, but this one has {} fields. Separate them with tabs, \
+             put no space in a field, and write `{EMPTY}` for an empty one",
+            COLUMNS.join(", "),
+            fields.len()
+        )));
     };
     let tier = parse_choice("tier", tier, &Tier::ALL)?;
     let cost = match cost.parse::<f64>() {
@@ -169,16 +174,17 @@ mod tests {
         for file in fs::read_dir(root().join("chaos-tests/scenarios")).unwrap() {
             let file = file.unwrap().file_name().into_string().unwrap();
             let scenario = file.trim_end_matches(".toml");
-            let stated = match introduction
-                .lines()
-                .find(|line| line.contains(&format!("`{scenario}`")))
-            {
-                Some(line) if line.contains("`--full`") => "full",
-                Some(row) => row.rsplit('|').nth(1).unwrap().trim(),
-                // The test of the tool's command line runs `paused-leader`.
-                None if page.contains(&format!("/{file}")) && scenario != "paused-leader" => "slow",
-                None => continue,
-            };
+            // A test of the tool's command line runs this one.
+            if scenario == "paused-leader" {
+                continue;
+            }
+            let stated =
+                match introduction.lines().find(|line| line.contains(&format!("`{scenario}`"))) {
+                    Some(line) if line.contains("`--full`") => "full",
+                    Some(row) => row.rsplit('|').nth(1).unwrap().trim(),
+                    None if page.contains(&format!("/{file}")) => "slow",
+                    None => continue,
+                };
             assert_eq!(scenario_row(&table, scenario).unwrap().tier.to_string(), stated, "{file}");
         }
     }
