@@ -14,6 +14,7 @@ use chaos_tests::kmip::{self, requests};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Caller, Load, LoadSize, Value};
 use serde_json::json;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use ttlv::tag;
 use wire::{Code, CreateKey, CreateToken, TokenRole};
@@ -72,6 +73,8 @@ async fn upgrade_and_back(release: Release) {
         for (node, program) in [(0, &new), (1, &new), (1, &old), (0, &old)] {
             restart_with(&mut cluster, node, program, &work).await;
             restarts += 1;
+            // The full load saturates the nodes, so these checks would take minutes.
+            work.is_throttled.send_replace(true);
             match release {
                 Release::V0_1 => {
                     format_4_is_rejected(&cluster).await;
@@ -91,6 +94,7 @@ async fn upgrade_and_back(release: Release) {
                     format_6_works_under_every_leader(&cluster, restarts).await;
                 }
             }
+            work.is_throttled.send_replace(false);
             await_same_state(&cluster).await;
             let now = cluster.status().await.format;
             assert_eq!(now, format, "the state format must not change while old nodes remain");
@@ -351,7 +355,11 @@ struct RetryingLoad {
     stop: Arc<AtomicBool>,
     /// The node that is restarting. Retries avoid it, as a load balancer would.
     restarting: Arc<AtomicUsize>,
+    /// While this is set, each client waits [`THROTTLED_INTERVAL`] between its requests.
+    is_throttled: watch::Sender<bool>,
 }
+
+const THROTTLED_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct LoadReport {
@@ -374,23 +382,27 @@ impl RetryingLoad {
     fn start(cluster: &DevCluster, load: &Load, clients: u32) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let restarting = Arc::new(AtomicUsize::new(usize::MAX));
+        let is_throttled = watch::Sender::new(false);
         let mut callers = JoinSet::new();
         for number in 0..clients {
             let caller = load.caller(cluster, number);
             let stop = Arc::clone(&stop);
             let restarting = Arc::clone(&restarting);
             let nodes = cluster.nodes.len();
+            let mut is_throttled = is_throttled.subscribe();
             callers.spawn(async move {
                 let mut client =
                     LoadClient { caller, restarting, nodes, report: LoadReport::default() };
                 while !stop.load(Ordering::Relaxed) {
                     let request = client.next(number);
                     client.send_with_retry(request).await;
+                    let resumed = is_throttled.wait_for(|is_throttled| !is_throttled);
+                    drop(tokio::time::timeout(THROTTLED_INTERVAL, resumed).await);
                 }
                 client.report
             });
         }
-        Self { callers, stop, restarting }
+        Self { callers, stop, restarting, is_throttled }
     }
 
     async fn stop(self) -> LoadReport {
