@@ -125,11 +125,11 @@ mod tests {
     #[test]
     fn only_costs_above_a_budget_fail() {
         let check = |rows: &[&str]| exceeded_budgets(&table_of(rows));
-        let at_limits = ["a default 750", "b gate 1250", "c slow 400", "d slow 400", "e full 9999"];
+        let at_limits = ["a default 750", "b gate 1350", "c slow 300", "d slow 300", "e full 9999"];
         assert_prefixes(&check(&at_limits), &[]);
         assert_prefixes(&check(&["a default 750", "b default 0.01"]), &["the default tier"]);
-        assert_prefixes(&check(&["a default 750", "b gate 1251", "c slow 400"]), &["a CI run"]);
-        assert_prefixes(&check(&["a slow 401"]), &["bin a costs more"]);
+        assert_prefixes(&check(&["a default 750", "b gate 1351", "c slow 300"]), &["a CI run"]);
+        assert_prefixes(&check(&["a slow 301"]), &["bin a costs more"]);
     }
 
     #[test]

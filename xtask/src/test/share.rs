@@ -6,7 +6,7 @@ use super::table::Table;
 use super::tier::Tier;
 
 /// The most CPU seconds that one commit's share may cost.
-pub(super) const SHARE_SECONDS: f64 = 400.0;
+pub(super) const SHARE_SECONDS: f64 = 300.0;
 
 /// Shuffles the slow tier by the commit id, and takes each test that still fits into the share.
 pub(super) fn choose(table: &Table, commit: &str) -> BTreeSet<String> {
@@ -46,7 +46,7 @@ mod tests {
             }
         }
         let mut reached = BTreeSet::new();
-        for number in 0..80 {
+        for number in 0..200 {
             let commit = format!("{:040x}", hash(&number.to_string()));
             let share = choose(&table, &commit);
             assert_eq!(share, choose(&table, &commit));
