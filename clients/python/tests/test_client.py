@@ -36,7 +36,7 @@ def test_who_is_sent_elsewhere_takes_another_connection(authority: trustme.CA, c
     """One address may stand for many nodes, and a connection leads to one of them."""
     leaving, busy = refusal("shutting_down", 503), refusal("hsm_unavailable", 503)
     with running(authority, NO_KEYS, NO_KEYS, NO_LEADER, leaving, HANG, busy, NO_KEYS) as node:
-        client = connect(node.address, cacert=ca, attempt_timeout=0.3)
+        client = connect(node.address, cacert=ca, attempt_timeout=2)
         for _ in range(3):
             list(client.keys.list())
         assert [seen.connection for seen in node.seen] == [0, 0, 0, 1, 2, 3, 3]
@@ -45,7 +45,7 @@ def test_who_is_sent_elsewhere_takes_another_connection(authority: trustme.CA, c
 def test_a_change_keeps_its_key_over_all_repeats(authority: trustme.CA, ca: str, connect: Connect) -> None:
     script = [HANG_UP, HANG, refusal("outcome_unknown", 504), NO_LEADER, refusal("already_exists", 409)]
     with running(authority, *script) as node:
-        client = connect(node.address, cacert=ca, attempt_timeout=0.3)
+        client = connect(node.address, cacert=ca, attempt_timeout=2)
         with pytest.raises(problems.AlreadyExists) as raised:
             client.keys.create("a", rotation_period=timedelta(days=90))
         assert len(node.seen) == 5

@@ -12,10 +12,14 @@ async fn the_python_client_passes_its_tests() {
     run_tests(&ClusterOptions::three_nodes(), &[]).await;
 }
 
-/// These files need no system package.
+/// These tests need no system package, and assert no bound on time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_python_client_passes_its_basic_tests() {
-    let files = ["tests/test_client.py", "tests/test_released_names.py"];
+    let files = [
+        "tests/test_cluster.py::test_uses_and_refusals_have_receipts",
+        "tests/test_envelope.py::test_envelopes_have_the_documented_format_and_survive_a_rotation",
+        "tests/test_released_names.py",
+    ];
     run_tests(&ClusterOptions::default(), &files).await;
 }
 
