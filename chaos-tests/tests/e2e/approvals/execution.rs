@@ -82,7 +82,7 @@ async fn check_log(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_random_histories_every_effect_follows_its_approvals() {
-    let team = prepare(1, 2).await;
+    let team = prepare(3, 2).await;
     let mut random = Random::new(Random::seed());
     let mut callers = vec![(0, team.ann.clone()), (1, team.bob.clone()), (2, team.cyd.clone())];
     for (person, caller) in callers.clone() {
@@ -95,7 +95,7 @@ async fn in_random_histories_every_effect_follows_its_approvals() {
     let mut pending: Vec<Value> = Vec::new();
     for _ in 0..size("CHAOS_STEPS", 120) {
         let calls = (0..6).map(|_| {
-            let caller = &callers[random.index(callers.len())].1;
+            let caller = callers[random.index(callers.len())].1.at(random.index(3));
             let recent = pending.iter().rev().nth(random.index(4));
             let (call, body) = match (random.index(20), recent) {
                 (0..=9, Some(it)) => {

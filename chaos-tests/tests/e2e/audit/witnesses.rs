@@ -92,7 +92,7 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn early_pruning_needs_operator_and_member_signatures() {
-    let cluster = start_with_encrypts(&small_segments(1), 900).await;
+    let cluster = start_with_encrypts(&small_segments(3), 900).await;
     let client = cluster.client();
     let key = cluster.operator_key.display();
     await_copies(&cluster).await;
