@@ -1,19 +1,22 @@
-//! Installs the binaries that the tests in `chaos-tests/kubernetes` need to run a real Kubernetes
-//! cluster.
+//! Installs the programs of a real Kubernetes cluster, or only its API server and etcd.
 
 use std::ffi::OsString;
 use std::fs;
+use std::path::PathBuf;
 
-use crate::shell::{Failure, Outcome, on_path};
+use crate::shell::Outcome;
 use crate::tools;
+
+const SERVER_PACKAGE: &str = "kubernetes-server=1.34.3";
+const ETCD_PACKAGE: &str = "etcd=3.4.16";
 
 /// The conda-forge packages for the Kubernetes tests. curl is pinned to the version in the Helm
 /// chart's `test.image` value.
 const CONDA_PACKAGES: [&str; 6] = [
-    "kubernetes-server=1.34.3",
+    SERVER_PACKAGE,
     "kubernetes-client=1.34.3",
     "kubernetes-helm=4.2.0",
-    "etcd=3.4.16",
+    ETCD_PACKAGE,
     "coredns=1.8.4",
     "curl=8.11.1",
 ];
@@ -28,22 +31,8 @@ const DEBIAN_PACKAGES: [(&str, &str); 3] = [
 
 /// Installs Kubernetes. Returns an environment variable that lists the folders of its programs.
 pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
-    let home = tools::cache()?.join("tools/kubernetes");
-    // This marker file is written last, so that an interrupted installation is repeated.
-    let installed = home.join("installed");
-    let wanted = CONDA_PACKAGES.join(" ");
-    if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
-        if !on_path("micromamba") {
-            return Err(Failure(
-                "it needs micromamba, to install Kubernetes from conda-forge".into(),
-            ));
-        }
-        println!("Installing Kubernetes into {}", home.display());
-        tools::conda_environment(&home, &CONDA_PACKAGES)?;
-        fs::write(installed, wanted)?;
-    }
     tools::system_packages(&[("nftables", "nft"), ("jq", "jq"), ("binutils", "strip")])?;
-    let mut path = home.join("bin").into_os_string();
+    let mut path = install_packages("kubernetes", &CONDA_PACKAGES)?.into_os_string();
     for (package, program) in DEBIAN_PACKAGES {
         let mut folder = tools::unpack(package, program)?;
         folder.pop();
@@ -51,4 +40,24 @@ pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
         path.push(folder);
     }
     Ok(("KUBERNETES_PATH", path))
+}
+
+/// Installs the API server and etcd. Returns an environment variable that names their folder.
+pub(crate) fn install_api_server() -> Outcome<(&'static str, PathBuf)> {
+    let folder = install_packages("kubernetes-api-server", &[SERVER_PACKAGE, ETCD_PACKAGE])?;
+    Ok(("KUBERNETES_API_SERVER_FOLDER", folder))
+}
+
+/// Installs conda-forge packages into the environment `name`, and returns its folder of programs.
+fn install_packages(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
+    let home = tools::cache()?.join("tools").join(name);
+    // This marker file is written last, so that an interrupted installation is repeated.
+    let installed = home.join("installed");
+    let wanted = packages.join(" ");
+    if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
+        println!("Installing {wanted} into {}", home.display());
+        tools::conda_environment(&home, packages)?;
+        fs::write(installed, wanted)?;
+    }
+    Ok(home.join("bin"))
 }

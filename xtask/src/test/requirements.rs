@@ -62,6 +62,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| Ok(variables([kubernetes::install()?])),
     },
     Requirement {
+        name: "kubernetes-api-server",
+        lowest_tier: Tier::Gate,
+        provide: |_| Ok(variables([kubernetes::install_api_server()?])),
+    },
+    Requirement {
         name: "s3",
         lowest_tier: Tier::Full,
         provide: |_| {

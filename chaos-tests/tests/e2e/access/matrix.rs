@@ -17,19 +17,24 @@ use crate::e2e::support::callers::{ROLES, TestCaller, TestResponse, one_node, re
 use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_matrix_has_a_line_for_every_operation() {
+    let document = document(&one_node(Minting::Open).await).await;
+    let served: BTreeSet<_> = Operation::all(&document).iter().map(Operation::line).collect();
+    let listed: BTreeSet<_> = lines::all().iter().map(|line| line.operation).collect();
+    let unmatched: Vec<_> = served.symmetric_difference(&listed).collect();
+    assert!(
+        unmatched.is_empty(),
+        "operations in only one of the API and matrix.txt: {unmatched:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let mut cluster = one_node(Minting::Open).await;
     cluster.disable_login_throttling(0).await;
     let document = document(&cluster).await;
     let mut lines = lines::all();
     let operations = Operation::all(&document);
-    let served: BTreeSet<_> = operations.iter().map(Operation::line).collect();
-    let listed: BTreeSet<_> = lines.iter().map(|line| line.operation).collect();
-    let unmatched: Vec<_> = served.symmetric_difference(&listed).collect();
-    assert!(
-        unmatched.is_empty(),
-        "operations in only one of the API and matrix.txt: {unmatched:?}"
-    );
 
     let fixture = MatrixFixture::create(&cluster).await;
     let mut tally = Tally::default();

@@ -1,4 +1,6 @@
-//! Calls `strongroom k8s-kms` over gRPC. `e2e::deployment::packaging` tests it with a real API server.
+//! Calls `strongroom k8s-kms` over gRPC. `e2e::deployment::packaging` follows the manual's recipe.
+
+mod api_server;
 
 use std::fs;
 use std::path::PathBuf;
