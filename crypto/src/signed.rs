@@ -21,6 +21,7 @@ use crate::sign::{OperatorKey, OperatorPublic};
 pub const TOMBSTONES: &str = "tombstones";
 
 const MAGIC: &str = "strongroom-signed-v1";
+const PADDING: [char; 4] = [' ', '\t', '\r', '\u{a0}'];
 
 /// A document (statement) signed by cluster operators, with a label that identifies its type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,9 +76,11 @@ impl SignedStatement {
         text
     }
 
-    /// Parses a signed statement file without verifying its signatures.
+    /// Parses a signed statement file without verifying its signatures. Blank lines and the spaces
+    /// around a line are ignored, because mail and editors add them.
     pub fn parse(text: &str) -> Result<Self, SignedStatementError> {
-        let mut lines = text.lines();
+        let mut lines =
+            text.lines().map(|line| line.trim_matches(PADDING)).filter(|line| !line.is_empty());
         let (magic, label) = lines
             .next()
             .and_then(|line| line.split_once(' '))
@@ -132,6 +135,16 @@ fn public(hex: &str) -> Option<OperatorPublic> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn spaces_and_blank_lines_are_ignored() {
+        let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
+        signed.sign(&OperatorKey::generate().unwrap());
+        for line_end in [" \n", "\t\r\n", "\r\r\n", "\n\n", "\n    ", "\u{a0}\n"] {
+            let text = format!("{line_end}{}", signed.to_text().replace('\n', line_end));
+            assert_eq!(SignedStatement::parse(&text).as_ref(), Ok(&signed), "{line_end:?}");
+        }
+    }
 
     #[test]
     fn verification_checks_label_signers_and_integrity() {
