@@ -227,6 +227,7 @@ impl ClusterServices {
         };
         let members = MemberService {
             role_lock: Arc::default(),
+            removal_lock: Arc::default(),
             handles: handles.clone(),
             status_poller: status_poller.clone(),
             leadership: leadership.clone(),
@@ -373,6 +374,7 @@ impl ClusterServices {
                 rate_limiter.clone(),
                 self.background.damaged.clone(),
             ),
+            removal_lock: Arc::clone(&self.members.removal_lock),
             rotator: BulkRotator::new(handles.clone(), unwrapper.clone(), rate_limiter),
             wake: wake.clone(),
         };

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{KekEpoch, MembershipState, RetireEpoch, SwitchFormat};
@@ -42,6 +43,8 @@ pub(crate) struct Reconciler {
     pub(crate) rewrapper: Rewrapper,
     pub(crate) rotator: BulkRotator,
     pub(crate) wake: ReconcilerWaker,
+    /// Shared with the service that removes members.
+    pub(crate) removal_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Steps that failed, and when they may be tried again.
@@ -161,6 +164,12 @@ impl Reconciler {
                 Ok(())
             }
             ReconcileStep::AddLearner(node) => {
+                // A member that is being removed can leave Raft before its record says so.
+                let _no_removal = self.removal_lock.lock().await;
+                let member = self.handles.local.read(|view| model::view::member(view, node))?;
+                if member.is_none_or(|member| member.standing == MembershipState::Removed) {
+                    return Ok(());
+                }
                 let added = replica.add_learner(node, deadline).await;
                 if added.is_ok() {
                     let name = self.handles.local.node_label(node).name;

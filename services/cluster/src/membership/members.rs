@@ -34,6 +34,9 @@ pub struct MemberService {
     pub(crate) auto_admission: AutoAdmission,
     /// Serializes role changes, so that each is checked against the result of the previous one.
     pub(crate) role_lock: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a removal may have taken a member out of Raft without having committed. The
+    /// reconciler would otherwise add that member again.
+    pub(crate) removal_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Why a node is being removed. `force` allows the removal even if the cluster could then tolerate
@@ -144,6 +147,7 @@ impl MemberService {
             };
             return Err(Error::WrongState(format!("{risk}{hint}").into()));
         }
+        let _removing = self.removal_lock.lock().await;
         if !context.dry_run {
             self.prepare_removal(&survey.voter_sets, node, force).await?;
         }

@@ -122,6 +122,27 @@ async fn kek_rotation_and_node_removal_rewrap_all_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_second_of_two_voters_is_not_added_again_while_it_is_removed() {
+    let mut cluster = TestCluster::single_node().await;
+    let second = cluster.admit("n2").await;
+    cluster.wait_until("two vote", |cluster| cluster.is_steady(2)).await;
+    let leader = cluster.leader();
+    let gone = if leader.node_id() == second { NodeId(1) } else { second };
+
+    // These are the steps of a removal, with a pause in which the reconciler runs several times.
+    let removing = leader.members.removal_lock.lock().await;
+    leader.replica().remove(gone, Instant::now() + TEST_TIMEOUT).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let status = leader.replica().status();
+    assert!(
+        !status.learners.contains(&gone) && status.voters == [[leader.node_id()].into()],
+        "{status:?}"
+    );
+    drop(removing);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
     let mut cluster = TestCluster::three_nodes().await;
     let away = NodeId(3);
