@@ -46,6 +46,7 @@ pub fn health_response(health: NodeHealth) -> wire::Health {
     wire::Health {
         node_id: Some(health.node_id.0),
         name: Some(health.name),
+        cluster_id: health.cluster.map(|cluster| cluster.to_string()),
         phase: phase(health.phase),
         role: Some(role(health.role)),
         leader: health.leader.map(|leader| leader.0),

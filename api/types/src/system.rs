@@ -36,6 +36,9 @@ pub struct Health {
     /// The node's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The id of the node's cluster, which changes with a restore or recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     pub phase: Phase,
     /// The node's Raft role, or `null` until the node belongs to a cluster.
     #[cfg_attr(feature = "openapi", schema(required = true))]

@@ -4,10 +4,19 @@ use client::Client;
 use wire::{Code, Finding, Findings, Severity};
 
 use crate::display::output::{count, notice};
+use crate::status::nodes;
 use crate::{CliError, Format, GlobalOptions};
 
 pub(crate) async fn run(global: &GlobalOptions) -> Result<(), CliError> {
-    let all = fetch(&global.client()?).await?;
+    let client = global.client()?;
+    // Neither cluster knows of the other, so only a client can find this.
+    let split = nodes::several_clusters(&nodes::query_each(&client).await?);
+    let mut all = fetch(&client).await.inspect_err(|_| split.iter().cloned().for_each(notice))?;
+    if let Some(message) = split {
+        let id = "several_clusters".into();
+        let fix = "strongroom status".into();
+        all.findings.insert(0, Finding { id, severity: Severity::Serious, message, fix });
+    }
     global.show(&all, |all| {
         let (render, separator): (fn(&Finding) -> String, _) = if global.format == Format::Name {
             (|finding| finding.id.clone(), "\n")

@@ -1,7 +1,7 @@
 //! The `status` command, which queries each node and the cluster as a whole.
 
 mod access;
-mod nodes;
+pub(crate) mod nodes;
 mod view;
 
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use crate::{CliError, GlobalOptions, display::printable};
 #[derive(Args, Debug)]
 pub struct Status {
     /// Exit with 2 if the cluster cannot serve, would not survive the loss of a node, or reports
-    /// keys that a lost HSM could unwrap
+    /// keys that a lost HSM could unwrap, or if the addresses belong to different clusters
     #[arg(long)]
     pub check: bool,
     /// Show each node's own view of the cluster, which needs no leader but may be out of date
@@ -56,6 +56,9 @@ struct StatusOutput {
     cluster: Option<ClusterStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     access_warnings: Vec<String>,
+    /// Present when the addresses belong to more than one cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    several_clusters: Option<String>,
 }
 
 pub(crate) async fn run(
@@ -77,7 +80,10 @@ pub(crate) async fn run(
         None if local_node.is_some() => StatusView::Unavailable(nodes::unreachable(&nodes)),
         None => return Err(nodes::unreachable(&nodes).into()),
     };
-    let check = view.check();
+    let several_clusters = nodes::several_clusters(&nodes);
+    let check = several_clusters
+        .clone()
+        .map_or_else(|| view.check(), |warning| Err(CliError::Rejected(warning)));
     let loss = view.quorum_report();
     // Decide whether to fetch the access-control warnings. A 403 for the cluster status still
     // proves that the caller is authenticated, and may be an admin who should see them. `--check`
@@ -125,7 +131,7 @@ pub(crate) async fn run(
     };
     let next_step = loss.as_ref().map(QuorumReport::next_step);
     global.show(
-        &StatusOutput { local_node, nodes, loss, cluster, access_warnings },
+        &StatusOutput { local_node, nodes, loss, cluster, access_warnings, several_clusters },
         StatusOutput::page,
     )?;
     if let Some(next_step) = next_step {
@@ -148,13 +154,14 @@ impl StatusOutput {
         let cluster = self.cluster.as_ref().map(describe).unwrap_or_default();
         // Render the warnings as name-value pairs, so that they wrap on a narrow terminal.
         let warning = |line: &String| ("warning:", printable::line(line).into_owned());
-        let access = self.access_warnings.iter().map(warning);
-        let access = if self.access_warnings.is_empty() { Page::default() } else { facts(access) };
+        let warnings: Vec<_> =
+            self.several_clusters.iter().chain(&self.access_warnings).map(warning).collect();
+        let warnings = if warnings.is_empty() { Page::default() } else { facts(warnings) };
         local
             .unwrap_or_default()
             .and(nodes::table(&self.nodes, self.cluster.as_ref()))
             .and(loss)
             .and(cluster)
-            .and(access)
+            .and(warnings)
     }
 }

@@ -56,7 +56,7 @@ impl Dispatcher<Services> {
 
     /// The local node's health, as reported to unauthenticated probes.
     pub fn health(&self) -> NodeHealth {
-        self.node().cluster.condition.health_with_leader_name()
+        self.node().cluster.condition.described_health()
     }
 
     /// The id that this cluster shares with the clusters restored from it.

@@ -44,7 +44,7 @@ pub(super) fn member_probes(condition: NodeCondition) -> Router {
         (status(settled), Json(wire::Settled { settled }))
     };
     let health = move |State(node): State<NodeCondition>| async move {
-        (status(node.is_ready()), Json(api::health_response(node.health_with_leader_name())))
+        (status(node.is_ready()), Json(api::health_response(node.described_health())))
     };
     Router::new()
         .route("/v1/sys/ready", get(ready))

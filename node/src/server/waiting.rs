@@ -101,6 +101,7 @@ async fn health(State(StartupApi { name, kind, slot, stage, .. }): State<Startup
     let health = Health {
         node_id,
         name: Some(name),
+        cluster_id: None,
         phase,
         role: None,
         leader: None,

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, NodeId};
 
 use crate::e2e::operations::join::admit;
+use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::{clients, figure, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,6 +95,12 @@ async fn a_survivor_makes_a_new_cluster() {
         cluster.await_serving(node).await;
         let old = cluster.direct(node).cluster().await.expect("it is the old cluster");
         assert_eq!(old.cluster_id, before.cluster_id);
+    }
+    for (command, code) in [("status", 0), ("status --check", 2), ("doctor", 1)] {
+        let printed = run_cli(&cluster, command, code);
+        let is_reported =
+            [&before, &healthy].iter().all(|status| printed.contains(&status.cluster_id));
+        assert!(printed.contains("2 different clusters") && is_reported, "{printed}");
     }
     // Watch long enough for the old nodes to contact the survivor, be rejected and try again.
     let quiet_until = Instant::now() + Duration::from_secs(6);

@@ -1,5 +1,6 @@
 //! Queries the unauthenticated health endpoint of each node.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Client, Error};
@@ -15,7 +16,7 @@ use crate::{CliError, GlobalOptions};
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize)]
-pub(super) struct NodeHealth {
+pub(crate) struct NodeHealth {
     address: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     health: Option<Health>,
@@ -25,7 +26,7 @@ pub(super) struct NodeHealth {
     failure: Option<Error>,
 }
 
-pub(super) async fn query_each(client: &Client) -> Result<Vec<NodeHealth>, CliError> {
+pub(crate) async fn query_each(client: &Client) -> Result<Vec<NodeHealth>, CliError> {
     let queried: Vec<_> = (0..client.addresses().len())
         .map(|index| {
             let node = client.pinned(index).with_deadline(REQUEST_TIMEOUT);
@@ -75,6 +76,27 @@ pub(super) fn best_node(nodes: &[NodeHealth]) -> Option<usize> {
     let responsive =
         nodes.iter().enumerate().filter_map(|(at, node)| Some((rank(node.health.as_ref()?), at)));
     responsive.min().map(|(_, at)| at)
+}
+
+/// Returns a warning if the nodes belong to more than one cluster. That happens when a node of an old
+/// cluster still runs after a restore or recovery.
+pub(crate) fn several_clusters(nodes: &[NodeHealth]) -> Option<String> {
+    let mut clusters = BTreeMap::<_, Vec<_>>::new();
+    for node in nodes {
+        if let Some(id) = node.health.as_ref().and_then(|health| health.cluster_id.as_ref()) {
+            clusters.entry(id).or_default().push(node.address.as_str());
+        }
+    }
+    let described =
+        clusters.iter().map(|(id, addresses)| format!("{id} at {}", addresses.join(", ")));
+    (clusters.len() > 1).then(|| {
+        format!(
+            "The addresses belong to {} different clusters: {}. Each may encrypt data that the other \
+             cannot decrypt. Stop the nodes of the old cluster, and keep their data.",
+            clusters.len(),
+            described.collect::<Vec<_>>().join("; ")
+        )
+    })
 }
 
 /// Builds the error to report when no node responds.
@@ -137,6 +159,7 @@ mod tests {
         let health = state.map(|(role, leader)| Health {
             node_id: Some(1),
             name: None,
+            cluster_id: None,
             leader_name: None,
             phase: Phase::Serving,
             role: Some(role),
@@ -156,6 +179,24 @@ mod tests {
         assert_eq!(older.row(&members)[1..5], ["kms-1", "serving", "follower", "kms-3"]);
         assert_eq!(older.row(&[])[1..5], ["1", "serving", "follower", "2"]);
         assert_eq!(node(None).row(&members)[1..3], ["kms-1", "no answer"]);
+    }
+
+    #[test]
+    fn nodes_of_different_clusters_are_reported() {
+        let in_cluster = |id: Option<&str>| {
+            let mut node = node(Some((Role::Leader, Some(1))));
+            node.health.as_mut().unwrap().cluster_id = id.map(String::from);
+            node
+        };
+        let mut nodes =
+            vec![in_cluster(Some("old")), in_cluster(Some("old")), in_cluster(None), node(None)];
+        assert_eq!(several_clusters(&nodes), None);
+        nodes.push(in_cluster(Some("new")));
+        let warning = several_clusters(&nodes).unwrap();
+        assert!(
+            warning.contains("2 different clusters: new at https://kms-1:8443; old at"),
+            "{warning}"
+        );
     }
 
     #[test]

@@ -60,8 +60,10 @@ pub struct NodeHealth {
     pub phase: Phase,
     pub role: Role,
     pub leader: Option<NodeId>,
-    /// Set only by [`NodeCondition::health_with_leader_name`].
+    /// Set only by [`NodeCondition::described_health`].
     pub leader_name: Option<String>,
+    /// Set only by [`NodeCondition::described_health`].
+    pub cluster: Option<model_types::ClusterId>,
     pub hsm_kind: &'static str,
     pub hsm_healthy: bool,
     pub storage: DiskStatus,
@@ -206,11 +208,13 @@ impl NodeCondition {
         &self.0.warnings
     }
 
-    /// Adds the leader's name to [`Self::health`], which background tasks call too often to read it.
-    pub fn health_with_leader_name(&self) -> NodeHealth {
+    /// Adds the leader's name and the cluster's id to [`Self::health`], which background tasks call too
+    /// often to read them.
+    pub fn described_health(&self) -> NodeHealth {
         let health = self.health();
         let leader_name = health.leader.and_then(|id| self.0.handles.local.node_label(id).name);
-        NodeHealth { leader_name, ..health }
+        let cluster = self.0.handles.local.read(|view| view::cluster(view)).ok().flatten();
+        NodeHealth { leader_name, cluster: cluster.map(|cluster| cluster.id), ..health }
     }
 
     /// Returns this node's current phase, Raft role, and HSM and disk health.
@@ -246,6 +250,7 @@ impl NodeCondition {
             role,
             leader,
             leader_name: None,
+            cluster: None,
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
             storage: status.storage,

@@ -355,3 +355,5 @@ class Health:
     """It was a member of a cluster, and was removed from it."""
     name: str | None = None
     leader_name: str | None = None
+    cluster_id: str | None = None
+    """The id of the node's cluster, which changes with a restore or recovery."""
