@@ -24,6 +24,7 @@ mod server;
 mod shared;
 mod status;
 mod succession;
+mod succession_warnings;
 mod sysexits;
 mod tombstones;
 

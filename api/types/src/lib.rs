@@ -38,7 +38,8 @@ pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
 pub use audit::sink::*;
 pub use audit::witness::*;
 pub use cluster::backup::{
-    BackupStatus, MakeBackup, Tombstone, TombstoneList, TombstoneState, Tombstones,
+    BackupStatus, MakeBackup, Tombstone, TombstoneList, TombstoneMaterial, TombstoneState,
+    Tombstones,
 };
 pub use cluster::bootstrap::{Installation, InstallationGrant};
 pub use cluster::ca::{ClusterCa, RotateCa};

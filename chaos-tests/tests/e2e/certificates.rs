@@ -2,10 +2,13 @@
 
 use std::io::{Read, Write};
 
+use chaos_tests::acme::Account;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, PeerNetwork, reserve_address};
 use chaos_tests::proxy::Link;
 use client::{Client, Request};
-use wire::{CertificateUsage, CreateCa, PutProfile, RevokeIssued, SignCsr, Span};
+use wire::{
+    CertificateUsage, CreateAcmeBinding, CreateCa, PutProfile, RevokeIssued, SignCsr, Span,
+};
 
 use crate::e2e::operations::restore::side_effects::{new_recipient, restore};
 use crate::e2e::support::audit::run_cli;
@@ -19,6 +22,8 @@ python_tests! {
     certbot_obtains_renews_and_revokes:
         "test_programs.py::test_a_client_obtains_renews_and_revokes_while_leaders_are_killed[certbot]", 3;
 }
+
+const DNS_NAME: &str = "www.example";
 
 /// Creates the CA `a`, and returns the serial number of a certificate from it.
 async fn issue(client: &Client) -> String {
@@ -35,11 +40,14 @@ async fn issue(client: &Client) -> String {
         ..PutProfile::default()
     };
     client.put_profile("a", "web", &profile).await.unwrap();
-    let mut params = rcgen::CertificateParams::new(["www.example".into()]).unwrap();
-    params.distinguished_name = rcgen::DistinguishedName::new();
-    let csr =
-        params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap().pem().unwrap();
+    let csr = signing_request().pem().unwrap();
     client.issue_certificate("a", "web", &SignCsr { csr, ttl: None }).await.unwrap().serial
+}
+
+fn signing_request() -> rcgen::CertificateSigningRequest {
+    let mut params = rcgen::CertificateParams::new([DNS_NAME.into()]).unwrap();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap()
 }
 
 async fn revoke(client: &Client, serial: &str) {
@@ -119,4 +127,26 @@ async fn a_revocation_survives_a_restore_and_is_served_without_tls() {
     };
     assert!(hex::encode(get("/v1/cas/a/versions/1/crl")).contains(&serial));
     assert!(get("/v1/cas").starts_with(b"HTTP/1.1 404"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_acme_account_orders_again_once_it_is_resumed() {
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let client = cluster.client();
+    issue(&client).await;
+    let binding = CreateAcmeBinding { name: "shop".into(), dns_names: vec![DNS_NAME.into()] };
+    let binding = client.create_acme_binding("a", "web", &binding).await.unwrap();
+    let account = Account::register(&client, binding).await.unwrap();
+    run_cli(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
+    let csr = signing_request();
+
+    restore(&mut cluster, "--suspend-credentials").await;
+    assert!(account.order(&cluster.client(), DNS_NAME, csr.der()).await.is_err());
+    run_cli(&cluster, "credential resume shop", 0);
+    account.order(&cluster.client(), DNS_NAME, csr.der()).await.unwrap();
+
+    assert!(
+        restore(&mut cluster, "").await.contains("dropped ACME bindings and their accounts: 1")
+    );
+    assert!(account.order(&cluster.client(), DNS_NAME, csr.der()).await.is_err());
 }

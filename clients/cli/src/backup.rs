@@ -39,7 +39,8 @@ pub enum Command {
     ///
     /// The drill restores the backup into a temporary node, which it then removes. It needs no
     /// cluster, configuration or operator key. Every key passes through this machine's memory.
-    /// Exits with 0 if the drill passes, 2 if it fails, and 1 if a file cannot be used.
+    /// Exits with 0 if the drill passes, 2 if the backup is damaged or the kit does not open it,
+    /// and 1 if there is no result, for example because the disk is full.
     Drill(Drill),
     /// Create a key pair for backups, and print the public key
     Keygen {

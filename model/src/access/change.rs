@@ -58,7 +58,7 @@ changes! {
         RevokeAccessKey -> (), since 5, reserve true, text false, sensitive [];
         PutGrant -> (), since 5, reserve false, text true, sensitive [];
         RevokeGrant -> (), since 5, reserve true, text false, sensitive [];
-        ResumeCredentials -> u64, since 6, reserve false, text false, sensitive [];
+        ResumeCredentials -> u64, since change.since_format(), reserve false, text false, sensitive [];
     }
 }
 

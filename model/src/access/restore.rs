@@ -5,36 +5,27 @@ use std::collections::BTreeSet;
 
 use model_types::{Minting, Scope, Time};
 
-use super::tombstones::{fingerprint, survives_restore};
-use super::{
-    AccessTombstones, ClientCertificate, CredentialId, Grant, MachineSecret, RefuseCredential,
-    RevokePrincipal, SuspendedCredential, Token,
-};
+use super::tombstones::survives_restore;
+use super::{ClientCertificate, CredentialId, Grant, MachineSecret, SuspendedCredential, Token};
 use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Principal, Record, Records, tables};
 use crate::{Issuer, view};
 
 /// The tables of the credentials that can be suspended.
-const CREDENTIAL_TABLES: [u8; 5] =
+pub(super) const CREDENTIAL_TABLES: [u8; 5] =
     [tables::ISSUER, tables::TOKEN, tables::SECRET, tables::CLIENT_CERTIFICATE, tables::KEY_GRANT];
 
 impl ApplyContext<'_> {
     /// Deletes all tokens, machine secrets, client certificates, grants and issuers. Policies and
     /// other principals' role bindings stay: they grant no access without a credential.
     pub(crate) fn drop_credentials(&mut self) -> Result<(), ApplyError> {
-        self.visit(&CREDENTIAL_TABLES, &|context, record| context.delete(record))
+        self.visit(&CREDENTIAL_TABLES, &mut |context, record| context.delete(record))
     }
 
     /// Suspends the credentials that can safely be resumed, and deletes the others.
-    pub(crate) fn suspend_credentials(
-        &mut self,
-        tombstones: Option<&AccessTombstones>,
-    ) -> Result<(), ApplyError> {
+    pub(crate) fn suspend_credentials(&mut self) -> Result<(), ApplyError> {
         self.begin_access(Minting::Open)?;
-        if let Some(tombstones) = tombstones {
-            self.repeat_revocations(tombstones)?;
-        }
-        self.visit(&CREDENTIAL_TABLES, &|context, record| match context.describe(record)? {
+        self.visit(&CREDENTIAL_TABLES, &mut |context, record| match context.describe(record)? {
             Some(credential) if context.is_valid(&credential)? => {
                 if record.0[0] != tables::CLIENT_CERTIFICATE {
                     context.schedule_expiry(credential.expires_at, record.0.clone());
@@ -46,28 +37,11 @@ impl ApplyContext<'_> {
         })
     }
 
-    fn repeat_revocations(&mut self, tombstones: &AccessTombstones) -> Result<(), ApplyError> {
-        for (principal, not_before) in tombstones.revoked_principals.iter().cloned() {
-            let not_before = Some(not_before);
-            self.revoke_principal(&RevokePrincipal { principal, not_before, may_shorten: false })?;
-        }
-        for &(digest, until) in &tombstones.denied_credentials {
-            self.deny_credential(&RefuseCredential { digest, until })?;
-        }
-        let covered = [&CREDENTIAL_TABLES[..], &[tables::BINDING]].concat();
-        self.visit(&covered, &|context, record| {
-            if tombstones.valid.contains(&fingerprint(&context.draft, record)?) {
-                return Ok(());
-            }
-            context.delete(record)
-        })
-    }
-
     /// Calls `visitor` with each record of `tables`, unless an earlier call has deleted it.
-    fn visit(
+    pub(super) fn visit(
         &mut self,
         tables: &[u8],
-        visitor: &dyn Fn(&mut Self, &Record) -> Result<(), ApplyError>,
+        visitor: &mut dyn FnMut(&mut Self, &Record) -> Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
         for &table in tables {
             for record in self.draft.scan(&[table], None, usize::MAX)? {
@@ -79,7 +53,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn delete(&mut self, (key, value): &Record) -> Result<(), ApplyError> {
+    pub(super) fn delete(&mut self, (key, value): &Record) -> Result<(), ApplyError> {
         match key[0] {
             tables::TOKEN => {
                 let token: Token = parse(key, value)?;
@@ -90,7 +64,6 @@ impl ApplyContext<'_> {
             tables::CLIENT_CERTIFICATE => self.remove_certificate(&parse(key, value)?),
             tables::KEY_GRANT => self.remove_grant(&parse(key, value)?),
             tables::ISSUER => self.remove_issuer(&parse::<Issuer>(key, value)?.name),
-            tables::BINDING => self.unbind(&parse(key, value)?),
             _ => Err(tables::malformed(key).into()),
         }
     }
@@ -159,7 +132,11 @@ impl ApplyContext<'_> {
         Ok(!is_revoked && credential.expires_at.is_none_or(|end| end > self.now))
     }
 
-    fn is_revoked(&self, principal: &Principal, issued_at: Time) -> Result<bool, ApplyError> {
+    pub(crate) fn is_revoked(
+        &self,
+        principal: &Principal,
+        issued_at: Time,
+    ) -> Result<bool, ApplyError> {
         Ok(issued_at < view::account(&self.draft, principal)?.not_before)
     }
 }

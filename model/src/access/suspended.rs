@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use model_types::{GrantId, GrantOperation, Name, Namespace, Scope, Time, TokenId};
+use model_types::{GrantId, GrantOperation, MachineId, Name, Namespace, Scope, Time, TokenId};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::details::{Details, list, text};
@@ -42,6 +42,8 @@ pub enum CredentialId {
     Certificate(TokenId),
     Grant(GrantId),
     Issuer(Name),
+    /// The account that an ACME binding has admitted. This needs state format 7.
+    AcmeAccount(MachineId),
 }
 
 /// Makes suspended credentials work again.
@@ -62,6 +64,7 @@ impl CredentialId {
             ("certificate", id) => TokenId::parse(id).map(Self::Certificate),
             ("grant", id) => GrantId::parse(id).map(Self::Grant),
             ("issuer", name) => Name::new(name).ok().map(Self::Issuer),
+            ("acme", id) => MachineId::parse(id).map(Self::AcmeAccount),
             _ => None,
         }
     }
@@ -79,6 +82,7 @@ impl fmt::Display for CredentialId {
             Self::Certificate(id) => write!(f, "certificate:{id}"),
             Self::Grant(id) => write!(f, "grant:{id}"),
             Self::Issuer(name) => write!(f, "issuer:{name}"),
+            Self::AcmeAccount(id) => write!(f, "acme:{id}"),
         }
     }
 }
@@ -99,6 +103,14 @@ impl ResumeCredentials {
             Self::Listed(ids) => {
                 ids.iter().filter_map(|id| read(records, &id.record()).transpose()).collect()
             }
+        }
+    }
+
+    pub(super) fn since_format(&self) -> u16 {
+        let is_account = |id: &CredentialId| matches!(id, CredentialId::AcmeAccount(_));
+        match self {
+            Self::Listed(ids) if ids.iter().any(is_account) => crate::FORMAT_7,
+            Self::All | Self::InNamespace(_) | Self::Listed(_) => crate::FORMAT_6,
         }
     }
 

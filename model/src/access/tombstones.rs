@@ -2,7 +2,8 @@
 //!
 //! Revoking a credential deletes it, often together with others. Keeping a record of each would
 //! make the state grow forever. The list therefore has a fingerprint of every credential and role
-//! binding that still exists, and those of an older backup count as revoked if they are missing.
+//! binding that still exists, and those of an older backup count as revoked if they are missing. The
+//! same holds for the rules that give access, such as policies and certificate profiles.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +11,13 @@ use model_types::{Time, TokenId};
 use sha2::{Digest, Sha256};
 use trust::encode;
 
+use super::rule_fingerprints::{self, RULE_TABLES};
 use super::state::{Account, Binding, ClientCertificate, DeniedCredential, Token};
 use crate::machine::records::parse;
 use crate::machine::{Principal, Record, Records, StateReadError, tables};
 use crate::view;
 
-/// The tables that the list covers, in the order of their numbers.
+/// The tables that the list covers, apart from those of rules.
 const TABLES: [u8; 9] = [
     tables::TOKEN,
     tables::ACCOUNT,
@@ -41,6 +43,8 @@ pub struct AccessTombstones {
     pub denied_credentials: Vec<([u8; 32], Time)>,
     /// The revoked certificates of CAs.
     pub revoked_certificates: Vec<crate::Revocation>,
+    /// The fingerprints of the rules that were in force. Releases before 0.5 do not list them.
+    pub rules: Option<BTreeSet<String>>,
 }
 
 /// Examines up to `limit` records whose storage keys follow `after`. Also returns the value of
@@ -52,13 +56,15 @@ pub fn access_tombstones(
 ) -> Result<(AccessTombstones, Option<Vec<u8>>), StateReadError> {
     let first_table = after.and_then(<[u8]>::first).copied().unwrap_or_default();
     let mut page = Vec::new();
-    for table in TABLES {
+    for table in TABLES.into_iter().chain(RULE_TABLES).collect::<BTreeSet<_>>() {
         if table >= first_table && page.len() < limit {
             let after = after.filter(|_| table == first_table);
             page.extend(records.scan(&[table], after, limit - page.len())?);
         }
     }
-    let mut list = AccessTombstones { at: view::now(records)?, ..AccessTombstones::default() };
+    let rules = Some(BTreeSet::new());
+    let mut list =
+        AccessTombstones { at: view::now(records)?, rules, ..AccessTombstones::default() };
     for record in &page {
         list.add(records, record)?;
     }
@@ -82,6 +88,9 @@ impl AccessTombstones {
                 let DeniedCredential { until, .. } = parse(key, value)?;
                 let digest = key[1..].try_into().map_err(|_| malformed())?;
                 self.denied_credentials.push((digest, until));
+            }
+            table if RULE_TABLES.contains(&table) => {
+                self.rules.get_or_insert_default().extend(rule_fingerprints::of_record(record)?);
             }
             tables::REVOCATION => self.revoked_certificates.push(parse(key, value)?),
             tables::TOKEN if !survives_restore(records, &parse(key, value)?, self.at)? => {}

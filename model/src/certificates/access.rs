@@ -1,13 +1,15 @@
 //! Stores and deletes the profiles and ACME bindings of a CA.
 
-use model_types::{KeyId, MachineId, Name, TokenId};
+use std::collections::BTreeSet;
+
+use model_types::{KeyId, MachineId, Name, Scope, TokenId};
 
 use super::change::{CaAccessChange, CreateAcmeBinding, PutProfile};
 use super::state::{AcmeAccount, AcmeBinding, CertificateProfile};
 use super::{record_keys as at, view};
-use crate::RevokeMachine;
-use crate::machine::records::table;
+use crate::machine::records::{parse, table};
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, tables};
+use crate::{CredentialId, Principal, RevokeMachine, SuspendedCredential};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_ca_access(
@@ -21,11 +23,16 @@ impl ApplyContext<'_> {
                 let key = self.load_ca(&ca)?.key;
                 let stored = view::profile(&self.draft, key, &name)?;
                 Reject::check_revision(expected, stored.map(|profile| profile.revision))?;
-                let record = at::profile(key, &name);
                 let revision = self.revision;
-                let profile =
-                    CertificateProfile { revision, key, name, requesters, names, usages, max_ttl };
-                self.draft.put(record, &profile);
+                self.save_profile(CertificateProfile {
+                    revision,
+                    key,
+                    name,
+                    requesters,
+                    names,
+                    usages,
+                    max_ttl,
+                });
             }
             CaAccessChange::DeleteProfile(change) => {
                 let key = self.load_ca(&change.ca)?.key;
@@ -68,7 +75,12 @@ impl ApplyContext<'_> {
         Ok(Receipt::Secret(TokenId(binding.id.0)))
     }
 
-    pub(super) fn remove_profile(&mut self, key: KeyId, name: &Name) -> Result<(), ApplyError> {
+    pub(crate) fn save_profile(&mut self, profile: CertificateProfile) {
+        let record = at::profile(profile.key, &profile.name);
+        self.draft.put(record, &CertificateProfile { revision: self.revision, ..profile });
+    }
+
+    pub(crate) fn remove_profile(&mut self, key: KeyId, name: &Name) -> Result<(), ApplyError> {
         for binding in view::acme_bindings(&self.draft, key, name, None, usize::MAX)? {
             self.end_acme_binding(binding.id)?;
         }
@@ -87,8 +99,37 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Suspends the accounts after a restore, and deletes the other bindings. The secret of an unused
+    /// binding may have admitted an account since the backup.
+    pub(crate) fn suspend_acme_accounts(&mut self) -> Result<(), ApplyError> {
+        for (record, value) in self.draft.scan(&[tables::ACME_BINDING], None, usize::MAX)? {
+            let binding: AcmeBinding = parse(&record, &value)?;
+            let principal = Principal::Machine(binding.id);
+            if !self.has_format_7()?
+                || !matches!(binding.account, AcmeAccount::Valid(_))
+                || self.is_revoked(&principal, binding.created_at)?
+            {
+                self.end_acme_binding(binding.id)?;
+                continue;
+            }
+            self.remove_acme_orders(binding.id)?;
+            let suspended = SuspendedCredential {
+                id: CredentialId::AcmeAccount(binding.id),
+                scope: Scope::Namespace(binding.namespace),
+                name: binding.name.to_string(),
+                principal: Some(principal),
+                operations: BTreeSet::new(),
+                depends_on: Vec::new(),
+                created_at: Some(binding.created_at),
+                expires_at: None,
+            };
+            self.draft.put(suspended.id.record(), &suspended);
+        }
+        Ok(())
+    }
+
     /// Revokes a binding's machine, which deletes the binding too.
-    fn end_acme_binding(&mut self, id: MachineId) -> Result<(), ApplyError> {
+    pub(crate) fn end_acme_binding(&mut self, id: MachineId) -> Result<(), ApplyError> {
         let Some(machine) = crate::view::machine(&self.draft, id)? else {
             return self.remove_acme_binding(id);
         };
@@ -100,11 +141,16 @@ impl ApplyContext<'_> {
     /// Deletes the binding of a machine and its orders, if it has one.
     pub(crate) fn remove_acme_binding(&mut self, id: MachineId) -> Result<(), ApplyError> {
         let Some(binding) = view::acme_binding(&self.draft, id)? else { return Ok(()) };
-        for order in view::acme_orders(&self.draft, id)? {
-            self.draft.remove(at::order(id, &order.id.0));
-        }
+        self.remove_acme_orders(id)?;
         self.draft.remove(at::binding_name(binding.secret_from.0, &binding.profile, &binding.name));
         self.draft.remove(at::binding(id));
+        self.clear_suspension(&CredentialId::AcmeAccount(id))
+    }
+
+    fn remove_acme_orders(&mut self, binding: MachineId) -> Result<(), ApplyError> {
+        for order in view::acme_orders(&self.draft, binding)? {
+            self.draft.remove(at::order(binding, &order.id.0));
+        }
         Ok(())
     }
 

@@ -16,4 +16,6 @@ pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, ProtocolSettings,
     ProtocolSettingsPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
 };
-pub use state::{Cluster, FORMAT, FORMAT_6, FORMAT_OLDEST, NewerFormat, check_format_supported};
+pub use state::{
+    Cluster, FORMAT, FORMAT_6, FORMAT_7, FORMAT_OLDEST, NewerFormat, check_format_supported,
+};

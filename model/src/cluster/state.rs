@@ -23,13 +23,17 @@ use trust::Operators;
 ///    credentials; eviction of old sessions; larger KMIP objects; arbiters, role changes and the
 ///    preferred zone; certificate authorities and ACME; external key stores; purges; records of
 ///    backups and drills; suspended credentials.
+/// 7. The erasure hold after a restore or recovery; suspended ACME accounts.
 ///
-/// Formats 1 to 6 are released, so their bytes and semantics must never change. The first change
-/// that stores a new kind of data raises this constant to 7 and adds an item to the list.
-pub const FORMAT: u16 = 6;
+/// Formats 1 to 6 are released, so their bytes and semantics must never change. New kinds of data
+/// belong to format 7.
+pub const FORMAT: u16 = 7;
 
 /// The state format that release 0.4 introduced.
 pub const FORMAT_6: u16 = 6;
+
+/// The state format that release 0.5 introduced.
+pub const FORMAT_7: u16 = 7;
 
 /// The oldest state format that this build supports. Every Raft log starts in this format and is
 /// upgraded by [`crate::SwitchFormat`] entries, so replay uses the original semantics.

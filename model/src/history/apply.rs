@@ -157,7 +157,12 @@ impl ApplyContext<'_> {
     /// Deletes the entries of changes whose audit records have been pruned.
     pub(crate) fn prune_history(&mut self) -> Result<(), ApplyError> {
         let Some(mut start) = history_start(&self.draft)? else { return Ok(()) };
-        let minimum = view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
+        let log = view::audit_log(&self.draft)?;
+        // A restore without the audit archive raises the log's minimum, but has pruned nothing.
+        if log.as_ref().is_some_and(|log| log.pruned.is_none()) && self.has_format_7()? {
+            return Ok(());
+        }
+        let minimum = log.map_or(0, |log| log.minimum);
         let mut pruned = 0;
         let mut last: Option<Vec<u8>> = None;
         while pruned < PRUNED_MAX

@@ -4,6 +4,7 @@ pub(crate) mod attributes;
 pub(crate) mod chain;
 pub(crate) mod create;
 pub(crate) mod destroy;
+pub(crate) mod erasure_hold;
 pub(crate) mod import;
 pub(crate) mod nonce_limit;
 pub(crate) mod objects;

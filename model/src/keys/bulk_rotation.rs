@@ -35,6 +35,19 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
+    /// Whether a key's primary version dates from before a restore or recovery, or was exposed by a
+    /// lost HSM. A bulk rotation skips a key while it is scheduled for destruction.
+    pub(crate) fn has_missed_bulk_rotation(&self, key: &Key) -> Result<bool, ApplyError> {
+        if key.is_left_to_owner() {
+            return Ok(false);
+        }
+        let primary = self.load_version(key, key.primary)?;
+        let successions = crate::view::successions(&self.draft)?;
+        let exposures = crate::view::exposures(&self.draft)?;
+        Ok(successions.last().is_some_and(|last| primary.created_at <= last.at)
+            || crate::view::exposed_at(&self.draft, &exposures, key.id, &primary)?.is_some())
+    }
+
     /// Records which keys a bulk rotation skipped because rotating them automatically would break
     /// their users. Their owners must rotate them manually.
     ///

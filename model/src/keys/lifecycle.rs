@@ -35,7 +35,8 @@ pub struct KeyLifecycle {
     pub retirement: Retirement,
     pub limits: Limits,
     pub destruction_unused_for: Option<Span>,
-    /// Whether the primary version has encrypted so many messages that the key must be rotated.
+    /// Whether the key must be rotated as soon as it is enabled, because its primary version has
+    /// encrypted too many messages or has missed a bulk rotation.
     pub is_worn: bool,
     pub rules: KeyRules,
     /// Stored after this struct, whose encoding is fixed by state format 4.

@@ -5,6 +5,7 @@ pub(crate) mod apply;
 mod attributes;
 mod bulk_rotation;
 mod change;
+mod erasure_hold;
 mod findings;
 pub(crate) mod follow_up;
 mod given;
@@ -39,6 +40,7 @@ pub use change::{
     ScheduleVersionDestruction, SetAttributes, SetPrimary, StageVersion, StoreChain, TakeStep,
     UpdateKey,
 };
+pub use erasure_hold::{ERASURE_HOLD, ErasureCause, ErasureHold, HoldPhase, PendingErasure};
 pub use findings::KeyPosture;
 pub use follow_up::FollowUp;
 pub use lifecycle::{

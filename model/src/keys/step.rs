@@ -98,7 +98,7 @@ impl LifecycleMut<'_> {
 
     /// Recomputes the lifecycle state of a key or key version from its `Phase` and from whether it
     /// has key material. A stricter state that a user set, such as `Disabled`, is left unchanged.
-    pub(super) fn refresh_state(&mut self) {
+    pub(crate) fn refresh_state(&mut self) {
         let is_overridden = match *self.state {
             KeyState::Disabled
             | KeyState::DestructionScheduled { .. }

@@ -5,6 +5,7 @@ use model_types::{KeyId, KeyName, Namespace, Revision, Time, Version};
 
 pub use super::aliases::{alias, alias_names, aliases};
 use super::attributes::{Attribute, KeyAttributes};
+pub use super::erasure_hold::{erasure_hold, pending_erasures};
 use super::lifecycle::{LIFECYCLE_FORMAT, LegacyKeyScan, Staging, Transition};
 use super::record_keys::{self as at, ScheduledAction};
 use super::residual_copies::Deletion;
@@ -207,6 +208,9 @@ pub fn has_transitions_due(records: &dyn Records, now: Time) -> Result<bool, Sta
         if !due(records, kind, now, 1)?.is_empty() {
             return Ok(true);
         }
+    }
+    if erasure_hold(records)?.is_some_and(|hold| hold.phase != super::HoldPhase::Running) {
+        return Ok(true);
     }
     let supports_lifecycle =
         crate::view::cluster(records)?.is_some_and(|it| it.format >= LIFECYCLE_FORMAT);

@@ -3,7 +3,7 @@
 //! The numbers are stored, so never reuse one. Table 0 is reserved for the storage layer's own
 //! metadata.
 
-use model_types::{KeyId, Scope, Time, Version};
+use model_types::{KeyId, KeyName, Namespace, Scope, Time, Version};
 
 use super::records::StateReadError;
 
@@ -134,6 +134,7 @@ pub(crate) const ACME_BINDING: u8 = 124;
 pub(crate) const ACME_BINDING_NAME: u8 = 125;
 pub(crate) const ACME_ORDER: u8 = 126;
 pub(crate) const XKS_SCOPE: u8 = 127;
+pub(crate) const ERASURE_HOLD: u8 = 128;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.
@@ -153,6 +154,20 @@ pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
         Scope::Namespace(namespace) => [namespace.as_bytes(), &[0, 0]].concat(),
         Scope::Key(namespace, name) => [namespace.as_bytes(), &[0], name.as_bytes(), &[0]].concat(),
     }
+}
+
+/// The inverse of [`scope_part`].
+pub(crate) fn parse_scope_part(part: &[u8]) -> Option<Scope> {
+    let text = str::from_utf8(part).ok()?.strip_suffix('\0')?;
+    if text.is_empty() {
+        return Some(Scope::Cluster);
+    }
+    let (namespace, name) = text.split_once('\0')?;
+    let namespace = Namespace::from_stored(namespace)?;
+    if name.is_empty() {
+        return Some(Scope::Namespace(namespace));
+    }
+    Some(Scope::Key(namespace, KeyName::new(name).ok()?))
 }
 
 /// Parses a key id and version from a storage key, starting at byte offset `from`.

@@ -10,4 +10,5 @@ pub(crate) mod view;
 
 pub use change::*;
 pub use document::{PolicyDocument, PutPolicyDocument};
+pub(crate) use record_keys::parse_policy_record;
 pub use state::*;

@@ -2,7 +2,8 @@
 
 use model_types::{MachineId, Name, Namespace, Scope};
 
-use crate::machine::tables::{self, record_key, scope_part};
+use crate::machine::StateReadError;
+use crate::machine::tables::{self, parse_scope_part, record_key, scope_part};
 
 /// Returns the storage key prefix of the Cedar policies attached to `scope` (the cluster, a
 /// namespace or a key). A full storage key appends the policy id.
@@ -12,6 +13,16 @@ pub(super) fn policies(scope: &Scope) -> Vec<u8> {
 
 pub(super) fn policy(scope: &Scope, id: &Name) -> Vec<u8> {
     [&policies(scope), id.as_bytes()].concat()
+}
+
+/// The inverse of [`policy`].
+pub(crate) fn parse_policy_record(record: &[u8]) -> Result<(Scope, Name), StateReadError> {
+    let parts = || {
+        let scope_end = record.iter().rposition(|byte| *byte == 0)?;
+        let id = Name::new(str::from_utf8(&record[scope_end + 1..]).ok()?).ok()?;
+        Some((parse_scope_part(record.get(1..=scope_end)?)?, id))
+    };
+    parts().ok_or_else(|| tables::malformed(record))
 }
 
 /// Returns the storage key prefix of all Cedar policies in a namespace. Policies attached to the

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use model_types::{Epoch, KeyId, NodeId};
 
 use super::change::SuccessionChange;
+use super::evidence::ListOrigin;
+use super::notes::{self, SuccessionNote};
 use super::pages::pages;
 use super::record_keys as at;
 use super::state::{CredentialHandling, Succession, SuccessionError, SuccessionPlan};
@@ -18,6 +20,13 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Changes, Receipt, Records, Reject, tables};
 use crate::members::Member;
 
+/// The result of [`create_successor`].
+#[derive(Debug)]
+pub struct Successor {
+    pub changes: Changes,
+    pub notes: Vec<SuccessionNote>,
+}
+
 /// Computes the writes that turn an old cluster's state into that of the new cluster created by a
 /// restore or recovery. The keys, the operators and the lineage id (which marks the two clusters as
 /// related) are kept; all members are replaced by one new member.
@@ -29,7 +38,7 @@ use crate::members::Member;
 pub fn create_successor(
     records: &dyn Records,
     plan: &SuccessionPlan,
-) -> Result<Changes, SuccessionError> {
+) -> Result<Successor, SuccessionError> {
     let cluster = cluster::view::cluster(records)?.ok_or(SuccessionError::Uninitialised)?;
     let actual = plan.member.node;
     if actual != cluster.next_node {
@@ -46,9 +55,11 @@ pub fn create_successor(
     }
     let now = cluster::view::now(records)?.max(plan.at);
     let mut context = ApplyContext::new(records, plan.revision, now);
-    context.create_successor(records, cluster, plan)?;
+    let mut notes = context.create_successor(records, cluster, plan)?;
     context.continue_history()?;
-    Ok(context.draft.into_changes())
+    let changes = context.draft.into_changes();
+    notes.extend(notes::dropped(&changes));
+    Ok(Successor { changes, notes })
 }
 
 impl From<ApplyError> for SuccessionError {
@@ -77,18 +88,17 @@ impl ApplyContext<'_> {
         records: &dyn Records,
         cluster: Cluster,
         plan: &SuccessionPlan,
-    ) -> Result<(), SuccessionError> {
+    ) -> Result<Vec<SuccessionNote>, SuccessionError> {
         self.draft.put(crate::at::clock(), &self.now);
-        let format = cluster.format.max(plan.credentials.required_format());
+        let format = cluster.format.max(plan.format).max(plan.credentials.required_format());
         self.switch_format(format)?;
         self.replace_members(records, plan)?;
         // The HSMs of the old cluster count as lost, even if its other credentials are kept.
         self.drop_access_keys()?;
+        let notes = self.apply_list(records, &cluster, plan)?;
         self.replace_credentials(records, &plan.credentials)?;
         self.withdraw_revocation_lists()?;
-        if let Some(tombstones) = &plan.tombstones {
-            self.apply_tombstones(records, tombstones, plan)?;
-        }
+        self.begin_erasure_hold()?;
         self.continue_audit_log(plan)?;
         self.hand_over_epochs(plan.member.node, cluster.active_epoch, &plan.shares)?;
         let succession = Succession {
@@ -114,7 +124,46 @@ impl ApplyContext<'_> {
             ..cluster
         };
         self.draft.put(crate::at::cluster(), &next);
-        Ok(())
+        Ok(notes)
+    }
+
+    /// Repeats the revocations in the plan's tombstone list.
+    fn apply_list(
+        &mut self,
+        records: &dyn Records,
+        cluster: &Cluster,
+        plan: &SuccessionPlan,
+    ) -> Result<Vec<SuccessionNote>, ApplyError> {
+        let Some(tombstones) = &plan.tombstones else { return Ok(Vec::new()) };
+        let successions = super::view::successions(records)?;
+        let origin = ListOrigin::of(tombstones, cluster.id, plan.index, &successions);
+        let mut notes =
+            Vec::from_iter((origin != ListOrigin::Later).then_some(SuccessionNote::ListNotNewer));
+        let is_access_newer = match (origin, &tombstones.access) {
+            (_, None) | (ListOrigin::Earlier, _) => false,
+            (ListOrigin::Later, Some(_)) => true,
+            (ListOrigin::Ancestor(_) | ListOrigin::Other, Some(access)) => {
+                access.at > cluster::view::now(records)?
+            }
+        };
+        // An ancestor cannot know what was revoked in the clusters that followed it.
+        let succeeded = origin.succession_point();
+        if !is_access_newer || succeeded.is_some() {
+            notes.push(SuccessionNote::AccessNotCovered);
+        }
+        // Keys come first, so that the profiles and grants of a destroyed key need no notes.
+        notes.extend(self.apply_tombstones(records, tombstones, origin)?);
+        // The state has every revocation of an earlier list of its own cluster.
+        if let Some(access) = &tombstones.access
+            && origin != ListOrigin::Earlier
+            && self.supports_lifecycle()?
+        {
+            self.repeat_listed_revocations(access)?;
+            if is_access_newer {
+                notes.extend(self.revoke_unlisted(access, succeeded)?);
+            }
+        }
+        Ok(notes)
     }
 
     fn replace_members(
@@ -160,15 +209,16 @@ impl ApplyContext<'_> {
                 self.drop_requests(records)?;
                 self.drop_credentials()?;
                 self.drop_table(records, tables::TOKEN_USE)?;
+                self.drop_acme_bindings()?;
                 bootstrap
             }
-            CredentialHandling::Suspended { bootstrap, tombstones } => {
+            CredentialHandling::Suspended { bootstrap } => {
                 self.drop_requests(records)?;
-                self.suspend_credentials(tombstones.as_ref())?;
+                self.suspend_credentials()?;
+                self.suspend_acme_accounts()?;
                 bootstrap
             }
         };
-        self.drop_acme_bindings()?;
         self.put_token(bootstrap);
         self.migrate_legacy_token(bootstrap)?;
         self.requeue_expiries(records)?;

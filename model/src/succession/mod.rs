@@ -6,15 +6,19 @@
 
 mod apply;
 mod change;
+mod evidence;
+mod notes;
 mod pages;
 pub(crate) mod record_keys;
 mod state;
 mod tombstones;
 pub(crate) mod view;
 
-pub use apply::create_successor;
+pub use apply::{Successor, create_successor};
 pub use change::{RotateSucceeded, SuccessionChange};
+pub(crate) use evidence::SuccessionPoint;
+pub use notes::{DroppedRecords, KeyReference, SuccessionNote};
 pub use state::{
-    CredentialHandling, SUCCESSION_FORMAT, Succession, SuccessionCause, SuccessionError,
-    SuccessionPlan, Tombstone, TombstoneState, Tombstones,
+    CredentialHandling, MaterialId, SUCCESSION_FORMAT, Succession, SuccessionCause,
+    SuccessionError, SuccessionPlan, Tombstone, TombstoneState, Tombstones,
 };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::access::{AccessTombstones, Token};
-use crate::keys::{BulkRotationProgress, Phase};
+use crate::keys::{BulkRotationProgress, KeyVersion, Phase};
 use crate::machine::{Reject, StateReadError};
 use crate::members::Member;
 
@@ -51,6 +51,9 @@ pub struct Succession {
 pub struct SuccessionPlan {
     pub cause: SuccessionCause,
     pub cluster: ClusterId,
+    /// The new cluster begins in this state format, unless the old state or `credentials` needs a
+    /// newer one.
+    pub format: u16,
     /// The new cluster's first member, approved by the operators. Its id must be the old cluster's
     /// next unused node id.
     pub member: Member,
@@ -83,9 +86,8 @@ pub enum CredentialHandling {
     Kept,
     /// Drop all tokens and idempotency records, and start with a new bootstrap token.
     Dropped { bootstrap: Box<Token> },
-    /// Like `Dropped`, but keep long-lived credentials, suspended. `tombstones` must not be older
-    /// than the state, because the credentials that it does not know count as revoked.
-    Suspended { bootstrap: Box<Token>, tombstones: Option<AccessTombstones> },
+    /// Like `Dropped`, but keep long-lived credentials, suspended.
+    Suspended { bootstrap: Box<Token> },
 }
 
 impl CredentialHandling {
@@ -105,8 +107,8 @@ pub struct Tombstones {
     pub cluster: Option<ClusterId>,
     pub index: u64,
     pub list: Vec<Tombstone>,
-    /// The revoked certificates of CAs.
-    pub certificates: Vec<crate::Revocation>,
+    /// `None` if the list covers only keys.
+    pub access: Option<AccessTombstones>,
 }
 
 /// Marks a key or key version that must stay unusable after a restore.
@@ -126,6 +128,34 @@ pub struct Tombstone {
     /// When the key or version was destroyed. Release 0.3 does not list this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed_at: Option<Time>,
+    /// The material of the version, or of each version of a destroyed key in ascending order.
+    /// Releases before 0.5 do not list this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub material: Vec<MaterialId>,
+    /// Whether the version's imported material was deleted. Older releases ignore this field, and
+    /// disable the version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_import: bool,
+}
+
+/// Identifies the material of a key version. The version number is not enough, because clusters of
+/// one lineage rotate their keys independently.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct MaterialId {
+    pub version: Version,
+    pub created_at: Time,
+    /// Two clusters can import different material into a version that both inherited empty.
+    pub import_fingerprint: Option<[u8; 32]>,
+}
+
+impl MaterialId {
+    pub fn of(stored: &KeyVersion) -> Self {
+        Self {
+            version: stored.version,
+            created_at: stored.created_at,
+            import_fingerprint: stored.imported.map(|imported| imported.fingerprint),
+        }
+    }
 }
 
 /// The state that a key or key version must have after a restore, because it was disabled or

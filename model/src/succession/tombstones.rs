@@ -3,65 +3,170 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{KeyId, Time, Version};
+use model_types::{KeyId, Namespace, Version};
 
+use super::evidence::{Evidence, ListOrigin};
+use super::notes::{KeyReference, SuccessionNote};
 use super::pages::pages;
-use super::state::{SuccessionPlan, Tombstone, TombstoneState, Tombstones};
+use super::state::{Tombstone, TombstoneState, Tombstones};
 use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{ApplyContext, ApplyError, Records};
 
 impl ApplyContext<'_> {
-    /// After a restore, disables or destroys the keys and key versions in `tombstones`, which lists
-    /// those that the old cluster had disabled or destroyed.
+    /// Restricts, disables or destroys the restored keys and key versions that `tombstones` lists.
     pub(super) fn apply_tombstones(
         &mut self,
         records: &dyn Records,
         tombstones: &Tombstones,
-        plan: &SuccessionPlan,
+        origin: ListOrigin,
+    ) -> Result<Vec<SuccessionNote>, ApplyError> {
+        let mut notes = Vec::new();
+        for tombstone in &tombstones.list {
+            // A key that was created after the backup is missing. The cluster's internal keys are
+            // skipped, because the backup lacks their replacements, such as the key of a new CA.
+            let key = view::key_by_id(&self.draft, tombstone.key)?;
+            if let Some(key) = key.filter(|key| key.namespace != Namespace::SYSTEM) {
+                notes.extend(self.apply_tombstone(&key, tombstone, origin)?);
+            }
+        }
+        if origin == ListOrigin::Later {
+            let listed = tombstones.list.iter().map(|tombstone| (tombstone.key, tombstone.version));
+            notes.extend(self.cancel_unlisted_destructions(records, &listed.collect())?);
+        }
+        Ok(notes)
+    }
+
+    fn apply_tombstone(
+        &mut self,
+        key: &Key,
+        tombstone: &Tombstone,
+        origin: ListOrigin,
+    ) -> Result<Option<SuccessionNote>, ApplyError> {
+        let reference = KeyReference::new(key, tombstone.version);
+        let mut state = key.state;
+        let mut is_same_material = false;
+        let mut has_material = true;
+        if let Some(version) = tombstone.version {
+            let Some(stored) = view::version(&self.draft, key.id, version)? else {
+                return Ok(None);
+            };
+            let evidence = origin.compare(&tombstone.material, &stored);
+            if evidence == Evidence::OtherVersion {
+                return Ok(Some(SuccessionNote::OtherVersion(reference)));
+            }
+            state = stored.state;
+            is_same_material = evidence == Evidence::SameMaterial;
+            has_material = stored.wrapped.is_some();
+        }
+        if state.destroyed_at().is_some()
+            || (self.supports_lifecycle()? && self.restore_lifecycle(tombstone)?)
+        {
+            return Ok(None);
+        }
+        let is_later = origin == ListOrigin::Later;
+        // Only a later list shows that a destruction in the restored state was cancelled.
+        let stays_scheduled = state.destroy_at().is_some() && !is_later;
+        let note = match tombstone.forbidden {
+            TombstoneState::Destroyed => {
+                let Some(erased) = self.repeat_destruction(key.id, tombstone, origin)? else {
+                    return Ok(None);
+                };
+                Some(SuccessionNote::ErasureUnproven { key: reference, erased, stays_scheduled })
+            }
+            TombstoneState::DestructionScheduled { at } if is_later => {
+                self.set_state(key.id, tombstone.version, KeyState::DestructionScheduled { at })?;
+                return Ok(None);
+            }
+            TombstoneState::DestructionScheduled { .. } => {
+                (!stays_scheduled).then_some(SuccessionNote::DestructionNotScheduled(reference))
+            }
+            TombstoneState::Disabled if !tombstone.awaits_import => None,
+            TombstoneState::Disabled if !has_material => return Ok(None),
+            // Deleted material can be imported again, so only a later list shows that it is gone.
+            TombstoneState::Disabled if is_later && is_same_material => {
+                self.repeat_material_deletion(key.id, tombstone.version.unwrap_or(key.primary))?;
+                return Ok(None);
+            }
+            TombstoneState::Disabled => Some(SuccessionNote::ErasureUnproven {
+                key: reference,
+                erased: Vec::new(),
+                stays_scheduled,
+            }),
+        };
+        if !stays_scheduled {
+            self.set_state(key.id, tombstone.version, KeyState::Disabled)?;
+        }
+        Ok(note)
+    }
+
+    /// Erases the material that `tombstone` proves was destroyed. If some material of its key or
+    /// version remains, returns the versions that were erased.
+    fn repeat_destruction(
+        &mut self,
+        id: KeyId,
+        tombstone: &Tombstone,
+        origin: ListOrigin,
+    ) -> Result<Option<Vec<Version>>, ApplyError> {
+        let key = self.load_key(id)?;
+        let versions = match tombstone.version {
+            Some(version) => vec![self.load_version(&key, version)?],
+            None => view::versions(&self.draft, id, None, usize::MAX)?,
+        };
+        // A version whose imported material was deleted needs proof too, because its owner can import
+        // that material again only until the version is destroyed.
+        let has_had_material =
+            |stored: &KeyVersion| stored.wrapped.is_some() || stored.imported.is_some();
+        let (proven, unproven): (Vec<_>, Vec<_>) = versions
+            .into_iter()
+            .filter(|stored| stored.state.destroyed_at().is_none())
+            .partition(|stored| {
+                !has_had_material(stored)
+                    || origin.compare(&tombstone.material, stored) == Evidence::SameMaterial
+            });
+        // Repeat a destruction at its original time, which a destruction certificate states.
+        let restored_at = self.now;
+        self.now = tombstone.destroyed_at.unwrap_or(restored_at);
+        if tombstone.version.is_none() && unproven.is_empty() {
+            self.destroy_key(id)?;
+        } else if !proven.is_empty() {
+            proven.iter().try_for_each(|stored| self.destroy_version(&key, stored.version))?;
+            self.save_key(key)?;
+        }
+        self.now = restored_at;
+        Ok((!unproven.is_empty()).then(|| proven.iter().map(|stored| stored.version).collect()))
+    }
+
+    fn repeat_material_deletion(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
+        let mut key = self.load_key(id)?;
+        let mut stored = self.load_version(&key, version)?;
+        if let Some(imported) = &mut stored.imported {
+            imported.expires_at = None;
+        }
+        self.delete_material(id, &mut stored)?;
+        stored.lifecycle_mut().refresh_state();
+        self.save_version(&key, stored)?;
+        key.lifecycle.awaits_import |= version == key.primary;
+        key.lifecycle_mut().refresh_state();
+        self.save_key(key).map(drop)
+    }
+
+    /// Sets the state of a version, or of the whole key if `version` is `None`.
+    fn set_state(
+        &mut self,
+        id: KeyId,
+        version: Option<Version>,
+        state: KeyState,
     ) -> Result<(), ApplyError> {
-        // `tombstones` lists the keys that the old cluster had disabled or destroyed. If the list
-        // is older than the backup being restored, it may be outdated, and is not allowed to
-        // schedule or cancel a key's destruction.
-        let is_authoritative = tombstones.index >= plan.index;
-        for tombstone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
-            if self.supports_lifecycle()? && self.restore_lifecycle(tombstone)? {
-                continue;
+        let key = self.load_key(id)?;
+        match version.map(|version| self.load_version(&key, version)).transpose()? {
+            None if key.state != state => self.save_key(Key { state, ..key }).map(drop),
+            Some(stored) if stored.state != state && stored.state.destroyed_at().is_none() => {
+                self.save_version(&key, KeyVersion { state, ..stored })?;
+                self.save_key(key).map(drop)
             }
-            // Skip a key that is not in the restored state: it was created after the backup was
-            // taken.
-            let Some(restored_key) = view::key_by_id(&self.draft, *key)? else { continue };
-            // Repeat a destruction at its original time, which a destruction certificate states.
-            let restored_at = self.now;
-            self.now = tombstone.destroyed_at.unwrap_or(restored_at);
-            match version {
-                None => self.apply_key_tombstone(restored_key, *forbidden, is_authoritative)?,
-                Some(version) => {
-                    let stored = view::version(&self.draft, *key, *version)?;
-                    if let Some(stored) = stored {
-                        self.apply_version_tombstone(
-                            restored_key,
-                            &stored,
-                            *forbidden,
-                            is_authoritative,
-                        )?;
-                    }
-                }
-            }
-            self.now = restored_at;
+            None | Some(_) => Ok(()),
         }
-        for revocation in &tombstones.certificates {
-            self.add_revocation(*revocation)?;
-        }
-        if is_authoritative {
-            let listed = tombstones
-                .list
-                .iter()
-                .map(|tombstone| (tombstone.key, tombstone.version))
-                .collect();
-            self.cancel_unlisted_destructions(records, &listed)?;
-        }
-        Ok(())
     }
 
     /// Marks a restored key or key version as compromised, deactivated or suspended, if `tombstone`
@@ -104,36 +209,6 @@ impl ApplyContext<'_> {
             && matches!(state, KeyState::Suspended | KeyState::Deactivated | KeyState::Compromised))
     }
 
-    fn apply_key_tombstone(
-        &mut self,
-        key: Key,
-        imposed: TombstoneState,
-        is_authoritative: bool,
-    ) -> Result<(), ApplyError> {
-        match state_after_tombstone(key.state, imposed, is_authoritative) {
-            None => Ok(()),
-            Some(_) if imposed == TombstoneState::Destroyed => self.destroy_key(key.id),
-            Some(state) => self.save_key_with_receipt(Key { state, ..key }).map(drop),
-        }
-    }
-
-    fn apply_version_tombstone(
-        &mut self,
-        key: Key,
-        stored: &KeyVersion,
-        imposed: TombstoneState,
-        is_authoritative: bool,
-    ) -> Result<(), ApplyError> {
-        match state_after_tombstone(stored.state, imposed, is_authoritative) {
-            None => return Ok(()),
-            Some(_) if imposed == TombstoneState::Destroyed => {
-                self.destroy_version(&key, stored.version)?;
-            }
-            Some(state) => drop(self.save_version(&key, KeyVersion { state, ..stored.clone() })?),
-        }
-        self.save_key_with_receipt(key).map(drop)
-    }
-
     /// Cancels key destructions that are scheduled in the restored backup, but missing from the old
     /// cluster's more recent list of disabled and destroyed keys. Their absence means that they
     /// were cancelled after the backup was taken.
@@ -141,45 +216,26 @@ impl ApplyContext<'_> {
         &mut self,
         records: &dyn Records,
         listed: &BTreeSet<(KeyId, Option<Version>)>,
-    ) -> Result<(), ApplyError> {
+    ) -> Result<Vec<SuccessionNote>, ApplyError> {
+        let mut notes = Vec::new();
         for kind in [ScheduledAction::DestroyKey, ScheduledAction::DestroyVersion] {
             for page in pages(records, at::all_due(kind)) {
                 for (record, _) in page? {
                     let (_, id, version) = at::parse_due(&record)?;
-                    let is_whole_key = version == WHOLE_KEY;
-                    if listed.contains(&(id, (!is_whole_key).then_some(version))) {
-                        continue;
-                    }
-                    let Some(key) = view::key_by_id(&self.draft, id)? else { continue };
-                    if is_whole_key {
-                        self.apply_key_tombstone(key, TombstoneState::Disabled, true)?;
-                    } else if let Some(stored) = view::version(&self.draft, id, version)? {
-                        self.apply_version_tombstone(key, &stored, TombstoneState::Disabled, true)?;
+                    let version = (version != WHOLE_KEY).then_some(version);
+                    let key = view::key_by_id(&self.draft, id)?;
+                    if let Some(key) = key.filter(|key| key.namespace != Namespace::SYSTEM)
+                        && !listed.contains(&(id, version))
+                        && key.state.destroyed_at().is_none()
+                    {
+                        self.set_state(id, version, KeyState::Disabled)?;
+                        notes.push(SuccessionNote::DestructionCancelled(KeyReference::new(
+                            &key, version,
+                        )));
                     }
                 }
             }
         }
-        Ok(())
+        Ok(notes)
     }
-}
-
-/// Returns the state that a restored key must get, given that the old cluster had disabled or
-/// destroyed it, or had scheduled its destruction. Returns `None` if the restored state can stay.
-fn state_after_tombstone(
-    state: KeyState,
-    imposed: TombstoneState,
-    is_authoritative: bool,
-) -> Option<KeyState> {
-    let next = match imposed {
-        _ if state.destroyed_at().is_some() => state,
-        TombstoneState::Destroyed => KeyState::Destroyed { at: Time::default() },
-        _ if !is_authoritative && state.destroy_at().is_some() => state,
-        TombstoneState::DestructionScheduled { at } if is_authoritative => {
-            KeyState::DestructionScheduled { at }
-        }
-        TombstoneState::DestructionScheduled { .. } | TombstoneState::Disabled => {
-            KeyState::Disabled
-        }
-    };
-    (next != state).then_some(next)
 }

@@ -1,9 +1,9 @@
 //! Read-only queries for past restores and for the keys that a restore must not revive.
 
-use model_types::{KeyId, KeyName, Namespace, Operation, Version};
+use model_types::{KeyId, KeyName, Namespace, Operation};
 
-use super::state::{Succession, Tombstone, TombstoneState};
-use crate::keys::{self, Key, KeyState, Phase};
+use super::state::{MaterialId, Succession, Tombstone, TombstoneState};
+use crate::keys::{self, Key, KeyState, KeyVersion, Phase};
 use crate::machine::records::{parse, table};
 use crate::machine::{Records, StateReadError, tables};
 
@@ -29,31 +29,38 @@ pub fn tombstones(
     let mut last = None;
     for (record, bytes) in &page {
         let key: Key = parse(record, bytes)?;
-        tombstones.extend(tombstone(key.id, None, key.state, &key.lifecycle.phase));
-        // List a key's individual versions only if the key is not destroyed. Destroying a key
-        // implies that all its versions are destroyed.
-        if key.state.destroyed_at().is_none() {
-            for stored in keys::view::versions(records, key.id, None, usize::MAX)? {
-                let is_too_old = stored.version < key.decrypt_from()
-                    && stored.state.kind().allows(Operation::Disable);
-                let state = if is_too_old { KeyState::Disabled } else { stored.state };
-                tombstones.extend(tombstone(key.id, Some(stored.version), state, &stored.phase));
-            }
+        let versions = keys::view::versions(records, key.id, None, usize::MAX)?;
+        let whole_key = tombstone(key.id, key.state, &key.lifecycle.phase);
+        if key.state.destroyed_at().is_some() {
+            let material = versions.iter().map(MaterialId::of).collect();
+            tombstones.extend(whole_key.map(|whole_key| Tombstone { material, ..whole_key }));
+        } else {
+            tombstones.extend(whole_key);
+            tombstones.extend(versions.iter().filter_map(|stored| version_tombstone(&key, stored)));
         }
         last = Some((key.namespace, key.name));
     }
     Ok((tombstones, last.filter(|_| page.len() == limit)))
 }
 
+fn version_tombstone(key: &Key, stored: &KeyVersion) -> Option<Tombstone> {
+    let is_too_old =
+        stored.version < key.decrypt_from() && stored.state.kind().allows(Operation::Disable);
+    let awaits_import =
+        !is_too_old && stored.state == KeyState::PendingImport && stored.imported.is_some();
+    let state = if is_too_old || awaits_import { KeyState::Disabled } else { stored.state };
+    Some(Tombstone {
+        version: Some(stored.version),
+        material: vec![MaterialId::of(stored)],
+        awaits_import,
+        ..tombstone(key.id, state, &stored.phase)?
+    })
+}
+
 /// Builds a tombstone, which keeps a key or key version unusable after an older backup is restored.
 /// Older releases read tombstones too, so a lifecycle state that they do not know is written as a
 /// stricter one that they do.
-fn tombstone(
-    key: KeyId,
-    version: Option<Version>,
-    state: KeyState,
-    phase: &Phase,
-) -> Option<Tombstone> {
+fn tombstone(key: KeyId, state: KeyState, phase: &Phase) -> Option<Tombstone> {
     let final_phase =
         matches!(phase, Phase::Deactivated | Phase::Compromised(_)).then(|| phase.clone());
     let (forbidden, still_processes) = match state {
@@ -70,10 +77,12 @@ fn tombstone(
     };
     Some(Tombstone {
         key,
-        version,
+        version: None,
         forbidden,
         final_phase,
         still_processes,
         destroyed_at: state.destroyed_at(),
+        material: Vec::new(),
+        awaits_import: false,
     })
 }

@@ -17,7 +17,13 @@ pub(super) fn check(records: &Map) {
     if view::access(records).unwrap().is_none() {
         let is_allowed = |table| {
             table < tables::ACCESS
-                || [tables::STAGED, tables::ACCEPTANCE, tables::AUTOMATIC_VERSION].contains(&table)
+                || [
+                    tables::STAGED,
+                    tables::ACCEPTANCE,
+                    tables::AUTOMATIC_VERSION,
+                    tables::ERASURE_HOLD,
+                ]
+                .contains(&table)
         };
         assert!(
             records.keys().all(|record| is_allowed(record[0])),

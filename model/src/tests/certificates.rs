@@ -13,13 +13,13 @@ use super::replica::*;
 use crate::*;
 
 const END: Time = Time(4_000_000_000_000);
-const BINDING: MachineId = MachineId([1; 16]);
+pub(super) const BINDING: MachineId = MachineId([1; 16]);
 
 fn name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-fn ca() -> CaName {
+pub(super) fn ca() -> CaName {
     CaName { namespace: Namespace::default(), name: name("a") }
 }
 
@@ -31,7 +31,7 @@ fn revocation(number: u8) -> RevokeIssued {
     RevokeIssued { ca: ca(), serial: serial(number), reason: RevocationReason::Superseded }
 }
 
-fn profile(text: &str) -> PutProfile {
+pub(super) fn profile(text: &str) -> PutProfile {
     PutProfile {
         ca: ca(),
         name: name(text),
@@ -43,7 +43,7 @@ fn profile(text: &str) -> PutProfile {
     }
 }
 
-fn binding(id: MachineId, text: &str) -> CreateAcmeBinding {
+pub(super) fn binding(id: MachineId, text: &str) -> CreateAcmeBinding {
     let machine = CreateMachine {
         id,
         namespace: Namespace::default(),

@@ -182,6 +182,7 @@ record_types! {
     125 => model_types::MachineId,
     126 => crate::AcmeOrder,
     127 => crate::XksScope,
+    128 => crate::ErasureHold,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {

@@ -86,3 +86,15 @@ fn a_restore_keeps_the_history_and_marks_the_gap() {
     let past = PastRecords::load(&replica.records, u64::MAX, None).unwrap();
     assert_eq!(past.token(token_id(10)).unwrap().unwrap().0.interval.end.time, at);
 }
+
+#[test]
+fn a_restore_without_the_audit_log_keeps_the_history() {
+    let mut replica = upgraded();
+    replica.expect_ok(RevokeToken { id: token_id(10) });
+    let before = entries(&replica);
+    assert!(before > 0);
+    let plan = SuccessionPlan { format: FORMAT_7, audit_from: u64::MAX, ..plan(&replica) };
+    replica.create_successor(&plan).unwrap();
+    replica.advance_time(DAY);
+    assert_eq!(entries(&replica), before);
+}

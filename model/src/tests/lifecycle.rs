@@ -8,7 +8,7 @@ use super::changes::*;
 use super::replica::{Replica, plan};
 use crate::*;
 
-const NONE: LifecyclePatch = LifecyclePatch {
+pub(super) const NONE: LifecyclePatch = LifecyclePatch {
     activate_at: Edit::Keep,
     deactivate_at: Edit::Keep,
     expires_at: Edit::Keep,
@@ -23,25 +23,29 @@ const NONE: LifecyclePatch = LifecyclePatch {
     policy_only: Edit::Keep,
 };
 
-fn hours(count: u64) -> Edit<model_types::Time> {
+pub(super) fn hours(count: u64) -> Edit<model_types::Time> {
     Edit::Set(START_TIME.plus(Span::from_hours(count)))
 }
 
-fn with(name: &str, lifecycle: LifecyclePatch, alter: impl FnOnce(&mut CreateKey)) -> Change {
+pub(super) fn with(
+    name: &str,
+    lifecycle: LifecyclePatch,
+    alter: impl FnOnce(&mut CreateKey),
+) -> Change {
     let mut key = new_key(name);
     alter(&mut key);
     CreateKeyWith { key, life: lifecycle }.into()
 }
 
-fn external(name: &str) -> Change {
+pub(super) fn external(name: &str) -> Change {
     create(name, |key| key.traits.origin = Origin::External)
 }
 
-fn amend(name: &str, lifecycle: LifecyclePatch) -> Change {
+pub(super) fn amend(name: &str, lifecycle: LifecyclePatch) -> Change {
     AmendKey { target: target(name), patch: KeyPatch::default(), life: lifecycle }.into()
 }
 
-fn step(name: &str, version: Option<Version>, step: LifecycleStep) -> Change {
+pub(super) fn step(name: &str, version: Option<Version>, step: LifecycleStep) -> Change {
     TakeStep { target: target(name), version, step }.into()
 }
 
@@ -53,7 +57,7 @@ fn primary(name: &str, version: Version) -> Change {
     SetPrimary { target: target(name), version }.into()
 }
 
-fn begin_import(name: &str, number: u64) -> Change {
+pub(super) fn begin_import(name: &str, number: u64) -> Change {
     let id = KeyId(id(number));
     let name_of = Key::import_key_name(new_key(name).id, id);
     let import_key =
@@ -61,7 +65,7 @@ fn begin_import(name: &str, number: u64) -> Change {
     BeginImport { target: target(name), import_key }.into()
 }
 
-fn import(
+pub(super) fn import(
     name: &str,
     number: u64,
     version: Version,
@@ -445,9 +449,7 @@ fn tombstones_reapply_restrictions_after_restore() {
     let mut restored = replica.clone();
     replica.expect_ok(amend("k", LifecyclePatch { decrypt_from: Edit::Set(V2), ..NONE }));
     replica.expect_ok(step("k", None, compromise()));
-    let list = view::tombstones(&replica.records, None, 99).unwrap().0;
-    let tombstones =
-        Some(Tombstones { cluster: None, certificates: Vec::new(), index: replica.index, list });
+    let tombstones = Some(replica.tombstone_list());
     restored.create_successor(&SuccessionPlan { tombstones, ..plan(&restored) }).unwrap();
     assert_eq!(restored.key("k").state, KeyState::Compromised);
     assert_eq!(restored.version("k", V1).state, KeyState::Disabled);

@@ -101,8 +101,7 @@ fn a_rewrap_that_arrives_after_the_destruction_needs_another_purge() {
 fn a_restore_keeps_the_time_of_a_destruction_and_invents_none() {
     let mut live = history().0;
     destroy(&mut live, "k");
-    let list = view::tombstones(&live.records, None, 99).unwrap().0;
-    let listed = Tombstones { cluster: None, certificates: Vec::new(), index: live.index, list };
+    let listed = live.tombstone_list();
     for (tombstones, expected) in [(None, None), (Some(listed), Some(live.now))] {
         let mut backup = history().0;
         let plan = SuccessionPlan { tombstones, at: live.now.plus(DAY), ..plan(&backup) };

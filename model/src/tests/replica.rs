@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::at::{self, ScheduledAction};
 use crate::{
     Change, Command, CredentialHandling, EpochState, Initialise, Key, KeyState, KeyVersion, Member,
-    Outcome, Principal, Receipt, Records, Reject, SuccessionCause, SuccessionError, SuccessionPlan,
-    Tick, WrapCounts, apply, view,
+    Outcome, Principal, Receipt, Records, Reject, SuccessionCause, SuccessionError, SuccessionNote,
+    SuccessionPlan, Successor, Tick, Tombstones, WrapCounts, apply, view,
 };
 
 use super::changes::*;
@@ -123,8 +123,8 @@ impl Replica {
     pub(super) fn create_successor(
         &mut self,
         plan: &SuccessionPlan,
-    ) -> Result<(), SuccessionError> {
-        let changes = crate::create_successor(&self.records, plan)?;
+    ) -> Result<Vec<SuccessionNote>, SuccessionError> {
+        let Successor { changes, notes } = crate::create_successor(&self.records, plan)?;
         for (key, change) in changes {
             match change {
                 Some(value) => self.records.insert(key, value),
@@ -133,7 +133,7 @@ impl Replica {
         }
         self.index = plan.revision.0;
         check_invariants(&self.records);
-        Ok(())
+        Ok(notes)
     }
 
     pub(super) fn submit(&mut self, change: impl Into<Change>) -> Result<Receipt, Reject> {
@@ -160,8 +160,23 @@ impl Replica {
     /// from all voters.
     pub(super) fn advance_time(&mut self, span: Span) {
         self.now = self.now.plus(span);
-        let readings = [N1, N2, N3].map(|node| (node, self.now));
-        self.expect_ok(Tick { readings: readings.into() });
+        let members = view::members(&self.records).unwrap().into_iter().map(|member| member.node);
+        let readings = [N1, N2, N3].into_iter().chain(members.filter(|_| self.is_successor()));
+        self.expect_ok(Tick { readings: readings.map(|node| (node, self.now)).collect() });
+    }
+
+    fn is_successor(&self) -> bool {
+        !view::successions(&self.records).unwrap().is_empty()
+    }
+
+    /// Returns the tombstone list that this cluster would write now.
+    pub(super) fn tombstone_list(&self) -> Tombstones {
+        Tombstones {
+            cluster: view::cluster(&self.records).unwrap().map(|cluster| cluster.id),
+            index: self.index,
+            list: view::tombstones(&self.records, None, 999).unwrap().0,
+            access: Some(view::access_tombstones(&self.records, None, 999).unwrap().0),
+        }
     }
 
     /// Applies each change in order and asserts that its result has the expected summary.
@@ -420,6 +435,7 @@ pub(super) fn plan(replica: &Replica) -> SuccessionPlan {
     SuccessionPlan {
         cause: SuccessionCause::Recovered,
         cluster: ClusterId(id(900 + node.0)),
+        format: cluster.format,
         member: Member {
             node,
             name: format!("n{node}"),

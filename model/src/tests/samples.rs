@@ -10,6 +10,7 @@ use super::authority::rotate as rotate_authority;
 use super::changes::*;
 use super::operators::hand_over;
 use super::replica::*;
+use crate::machine::tables;
 use crate::{
     AdvanceAuthority, BeginCertificateNames, CancelVersionDestruction, CertificateNames, Change,
     ClaimFirstToken, Command, CommandResponse, DisableVersion, DropFormerAuthority, DropKit,
@@ -327,7 +328,14 @@ pub(super) fn successor_commands() -> Vec<Command> {
 /// Returns the replica and results after a recovery followed by [`successor_commands`].
 pub(super) fn successor_history() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = format_2_history();
+    let is_of_keys =
+        |record: &Vec<u8>| [tables::KEY, tables::VERSION, tables::DUE].contains(&record[0]);
+    let mut keys = replica.records.clone();
+    keys.retain(|record, _| is_of_keys(record));
     replica.create_successor(&plan(&replica)).expect("the recovery plan is valid");
+    // The golden file shows a recovery by release 0.1, which postponed no destruction.
+    replica.records.retain(|record, _| !is_of_keys(record));
+    replica.records.extend(keys);
     outcomes.extend(successor_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }

@@ -26,14 +26,16 @@ fn tombstone(name: &str, version: Option<Version>, forbidden: TombstoneState) ->
         final_phase: None,
         still_processes: false,
         destroyed_at: None,
+        material: Vec::new(),
+        awaits_import: false,
     }
 }
 
 fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> SuccessionPlan + '_ {
     |replica| {
         let tombstones = Tombstones {
-            cluster: None,
-            certificates: Vec::new(),
+            cluster: Some(initialise().cluster),
+            access: None,
             index: replica.index,
             list: list.to_vec(),
         };
@@ -350,8 +352,8 @@ fn tombstones() -> impl Strategy<Value = Tombstones> {
         |(name, version, forbidden)| tombstone(NAMES[name], version.map(Version), forbidden),
     );
     (prop::collection::vec(entry, 0..4), 0..100_u64).prop_map(|(list, index)| Tombstones {
-        cluster: None,
-        certificates: Vec::new(),
+        cluster: Some(initialise().cluster),
+        access: None,
         index,
         list,
     })

@@ -47,8 +47,10 @@ fn restored(backup: &Replica, tombstones: Option<AccessTombstones>) -> Replica {
     let mut replica = backup.clone();
     let bootstrap = Box::new(Token { id: token_id(99), digest: [99; 32], ..initialise().token });
     replica.by = Principal::Token(bootstrap.id);
-    let credentials = CredentialHandling::Suspended { bootstrap, tombstones };
-    let plan = SuccessionPlan { credentials, at: backup.now, ..plan(backup) };
+    let credentials = CredentialHandling::Suspended { bootstrap };
+    let tombstones =
+        tombstones.map(|access| Tombstones { access: Some(access), ..backup.tombstone_list() });
+    let plan = SuccessionPlan { credentials, tombstones, at: backup.now, ..plan(backup) };
     replica.create_successor(&plan).unwrap();
     replica
 }
@@ -79,6 +81,7 @@ fn tombstones(replica: &Replica, page_size: usize) -> AccessTombstones {
         all.valid.extend(page.valid);
         all.revoked_principals.extend(page.revoked_principals);
         all.denied_credentials.extend(page.denied_credentials);
+        all.rules.as_mut().unwrap().extend(page.rules.unwrap());
     }
     all
 }

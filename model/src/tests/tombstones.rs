@@ -6,8 +6,8 @@ use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    Change, DisableVersion, LifecycleStep, ScheduleVersionDestruction, SuccessionPlan, TakeStep,
-    Tombstone, TombstoneState, Tombstones, view,
+    Change, DisableVersion, LifecycleStep, MaterialId, ScheduleVersionDestruction, SuccessionPlan,
+    TakeStep, Tombstone, TombstoneState, view,
 };
 
 fn all(replica: &Replica, page: usize) -> Vec<Tombstone> {
@@ -47,7 +47,9 @@ fn tombstones_list_exactly_the_unusable_keys() {
     replica.expect_ok(version);
 
     let at = replica.now.plus(DAY);
-    let tombstone = |name: &str, version, forbidden| {
+    let tombstone = |name: &str, version: Option<_>, forbidden| {
+        let identified = version.or((forbidden == TombstoneState::Destroyed).then_some(V1));
+        let material = identified.map(|version| MaterialId::of(&replica.version(name, version)));
         let key = replica.key(name).id;
         let destroyed_at = replica.key(name).state.destroyed_at();
         Tombstone {
@@ -57,6 +59,8 @@ fn tombstones_list_exactly_the_unusable_keys() {
             final_phase: None,
             still_processes: false,
             destroyed_at,
+            material: Vec::from_iter(material),
+            awaits_import: false,
         }
     };
     let expected = [
@@ -74,7 +78,9 @@ fn tombstones_list_exactly_the_unusable_keys() {
 #[test]
 fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
     let compromise = || LifecycleStep::Compromise { occurred_at: None, reason: "leaked".into() };
-    let schedule = LifecycleStep::ScheduleDestruction { at: audited().now.plus(DAY) };
+    let schedule = LifecycleStep::ScheduleDestruction {
+        at: audited().now.plus(crate::ERASURE_HOLD).plus(DAY),
+    };
     for steps in [
         vec![LifecycleStep::Suspend],
         vec![LifecycleStep::Deactivate],
@@ -89,12 +95,7 @@ fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
             for step in &steps {
                 live.expect_ok(TakeStep { target: target("k"), version, step: step.clone() });
             }
-            let tombstones = Some(Tombstones {
-                cluster: None,
-                certificates: Vec::new(),
-                index: live.index,
-                list: all(&live, 9),
-            });
+            let tombstones = Some(live.tombstone_list());
             backup.create_successor(&SuccessionPlan { tombstones, ..plan(&backup) }).unwrap();
             let lifecycle = |replica: &Replica| {
                 let key = replica.key("k");

@@ -158,7 +158,12 @@ impl AuditArchives {
         records: &R,
     ) -> Result<ArchiveReader<impl Read + use<R>>, String> {
         let file = &self.files[&first];
-        ArchiveReader::new(backup::open(file, &self.identities)?, first, &self.head, records)
-            .map_err(|reason| format!("{}: {reason}", file.display()))
+        ArchiveReader::new(
+            backup::open(file, &self.identities).map_err(text)?,
+            first,
+            &self.head,
+            records,
+        )
+        .map_err(|reason| format!("{}: {reason}", file.display()))
     }
 }

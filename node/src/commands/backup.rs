@@ -4,14 +4,14 @@
 //! backup, because anyone can encrypt to a public key.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::ExitCode;
 
 use cli::backup::Verify;
 use cli::{CliError, GlobalOptions, facts};
-use crypto::backup::{DecryptingReader, Identities, IdentityError};
+use crypto::backup::{DecryptingReader, Identities, IdentityError, OpenError};
 use model::{Cluster, view};
 use raft_store::backup::{BackupRecords, BackupSummary};
 use serde::Serialize;
@@ -74,7 +74,7 @@ fn describe_kits(kits: &[CoveringKit]) -> String {
 }
 
 fn verify_backup(options: &Verify) -> Result<BackupReport, CliError> {
-    let LoadedBackup { records, summary, cluster } = load(options)?;
+    let LoadedBackup { records, summary, cluster } = load(options).map_err(CliError::local)?;
     let to_error =
         |error: String| CliError::local(format_args!("{}: {error}", options.file.display()));
     let key_counts = KeyCounts::count(&records).map_err(|error| to_error(error.to_string()))?;
@@ -99,11 +99,24 @@ pub(crate) struct LoadedBackup {
     pub(crate) cluster: Cluster,
 }
 
+/// Why a backup could not be read or rehearsed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BackupFailure {
+    /// The backup would fail on any machine.
+    #[error("{0}")]
+    Damaged(String),
+    /// The cause is this machine, this program or an argument, so the backup may be intact.
+    #[error("{0}")]
+    Inconclusive(String),
+}
+
 /// Reads and verifies the backup that a command's arguments name.
-pub(super) fn load(Verify { file, identity, scratch }: &Verify) -> Result<LoadedBackup, CliError> {
-    let identities = identities(identity).map_err(CliError::local)?;
+pub(super) fn load(
+    Verify { file, identity, scratch }: &Verify,
+) -> Result<LoadedBackup, BackupFailure> {
+    let identities = identities(identity).map_err(BackupFailure::Inconclusive)?;
     let scratch = scratch_file(&scratch.clone().unwrap_or_else(std::env::temp_dir));
-    scratch.and_then(|scratch| read_backup(file, &identities, scratch)).map_err(CliError::local)
+    read_backup(file, &identities, scratch.map_err(BackupFailure::Inconclusive)?)
 }
 
 /// Decrypts a backup into the empty file `scratch`, and verifies it. The keys in it stay wrapped.
@@ -111,12 +124,20 @@ pub(crate) fn read_backup(
     file: &Path,
     identities: &Identities,
     scratch: File,
-) -> Result<LoadedBackup, String> {
-    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let (summary, records) = BackupRecords::read(&mut open(file, identities)?, scratch)
-        .map_err(|error| to_error(&error))?;
-    let cluster = view::cluster(&records).map_err(|error| to_error(&error))?;
-    let cluster = check_cluster(cluster, &summary).map_err(|error| to_error(&error))?;
+) -> Result<LoadedBackup, BackupFailure> {
+    let describe = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let read = BackupRecords::read(&mut open(file, identities)?, scratch);
+    let (summary, records) = read.map_err(|error| {
+        if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) {
+            BackupFailure::Damaged(describe(&error))
+        } else {
+            BackupFailure::Inconclusive(describe(&error))
+        }
+    })?;
+    let cluster = check_cluster(&records, &summary)
+        .map_err(|error| BackupFailure::Damaged(describe(&error)))?;
+    model::check_format_supported(cluster.format, model::FORMAT)
+        .map_err(|newer| BackupFailure::Inconclusive(describe(&newer)))?;
     Ok(LoadedBackup { records, summary, cluster })
 }
 
@@ -127,17 +148,27 @@ pub(crate) fn scratch_file(dir: &Path) -> Result<File, String> {
 }
 
 /// Opens a backup file as a decrypting reader.
-pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + use<>, String> {
-    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+pub(crate) fn open(
+    file: &Path,
+    identities: &Identities,
+) -> Result<impl Read + use<>, BackupFailure> {
+    let describe = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let unreadable = |error: std::io::Error| BackupFailure::Inconclusive(describe(&error));
     let source = if file == Path::new("-") {
         std::io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
         File::open(file)
     };
-    let source = source.map_err(|error| to_error(&error))?;
-    let bytes = source.metadata().map_err(|error| to_error(&error))?.len();
-    DecryptingReader::start(identities, cli::progress(bytes).wrap_read(source))
-        .map_err(|error| to_error(&error))
+    let source = source.map_err(unreadable)?;
+    let bytes = source.metadata().map_err(unreadable)?.len();
+    DecryptingReader::start(identities, cli::progress(bytes).wrap_read(source)).map_err(|error| {
+        match error {
+            OpenError::NotABackup => BackupFailure::Damaged(describe(&error)),
+            OpenError::OtherRecipients | OpenError::Io(_) => {
+                BackupFailure::Inconclusive(describe(&error))
+            }
+        }
+    })
 }
 
 pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
@@ -154,14 +185,12 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     }
 }
 
-/// Checks that a backup's data belongs to the cluster named in the backup's header, and has a
-/// format version that this program can read.
-fn check_cluster(cluster: Option<Cluster>, summary: &BackupSummary) -> Result<Cluster, String> {
+/// Returns a backup's cluster record, which must belong to the cluster that its header names.
+fn check_cluster(records: &BackupRecords, summary: &BackupSummary) -> Result<Cluster, String> {
+    let cluster = view::cluster(records).map_err(|error| error.to_string())?;
     let cluster = cluster.ok_or("it holds no cluster")?;
     if (cluster.id, cluster.lineage) != (summary.cluster, summary.lineage) {
         return Err("its records belong to another cluster than its header".into());
     }
-    model::check_format_supported(cluster.format, model::FORMAT)
-        .map_err(|newer| newer.to_string())?;
     Ok(cluster)
 }

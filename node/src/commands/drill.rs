@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
-use super::backup::{LoadedBackup, load};
+use super::backup::{BackupFailure, LoadedBackup, load};
 use super::kits::check_kit;
 use crate::logging::print_stderr;
 
@@ -49,19 +49,39 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     let client = options.record.then(|| global.client()).transpose()?;
     let kit = cli::kit::combine(&options.shares)?;
     print_stderr("[1/4] decrypting and verifying the backup");
-    let backup = tokio::task::block_in_place(|| load(&options.backup))?;
+    let loaded = tokio::task::block_in_place(|| load(&options.backup));
 
     // No file has had a name so far, so a signal could simply end the process.
     let stop = catch_signals().map_err(CliError::local)?;
-    let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
-    let rehearsal = tokio::task::spawn_blocking({
-        let stop = stop.clone();
-        move || rehearse(&backup, &kit, &scratch, &stop)
-    });
-    let report = rehearsal.await.map_err(CliError::local)??;
+    let report = match loaded {
+        Ok(backup) => {
+            let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
+            let stop = stop.clone();
+            let rehearsal =
+                tokio::task::spawn_blocking(move || rehearse(&backup, &kit, &scratch, &stop));
+            rehearsal.await.map_err(CliError::local)??
+        }
+        Err(BackupFailure::Damaged(failure)) => DrillReport {
+            failure: Some(failure),
+            kit: KitId(kit.id()).to_string(),
+            ..DrillReport::default()
+        },
+        Err(BackupFailure::Inconclusive(cause)) => return Err(CliError::local(cause)),
+    };
     let shown = global.show(&report, |report| facts(report.facts()));
     if let Some(client) = client {
-        let recorded = stop.run_until_cancelled(client.record_drill(&report.to_record())).await;
+        let record = async {
+            let mut result = report.to_record();
+            // A damaged backup does not tell which cluster made it, so it counts as this one's.
+            if !report.is_backup_identified() {
+                let status = client.cluster().await?;
+                result.lineage_id = status.lineage_id;
+                result.cluster_id = status.cluster_id;
+                result.state_digest = hex::encode([0; 32]);
+            }
+            client.record_drill(&result).await
+        };
+        let recorded = stop.run_until_cancelled(record).await;
         let recorded = recorded.ok_or_else(|| CliError::local("interrupted while recording"))?;
         recorded.inspect_err(|_| print_stderr("the drill is over, but recording it failed"))?;
         print_stderr("recorded the result in the cluster's audit log");
@@ -109,14 +129,15 @@ fn rehearse(
     let directory =
         tempfile::TempDir::with_prefix_in("strongroom-drill-", scratch).map_err(CliError::local)?;
     print_stderr("[2/4] decrypting the KEKs with the recovery kit");
-    let outcome = check_kit(&backup.records, kit).and_then(|epochs| {
-        report.epochs = epochs;
-        print_stderr(format_args!("[3/4] restoring into {}", directory.path().display()));
-        with_restored_node(directory.path(), backup, kit, stop, |records, slot| {
-            print_stderr("[4/4] unwrapping every key version");
-            unwrap_all(records, slot, summary.lineage, stop)
-        })
-    });
+    let outcome =
+        check_kit(&backup.records, kit).map_err(BackupFailure::Damaged).and_then(|epochs| {
+            report.epochs = epochs;
+            print_stderr(format_args!("[3/4] restoring into {}", directory.path().display()));
+            with_restored_node(directory.path(), backup, kit, stop, |records, slot| {
+                print_stderr("[4/4] unwrapping every key version");
+                unwrap_all(records, slot, summary.lineage, stop)
+            })
+        });
     directory.close().map_err(|error| {
         CliError::local(format_args!("cannot remove the temporary node: {error}"))
     })?;
@@ -126,7 +147,13 @@ fn rehearse(
             report.failure = results.failure();
             report.results = results;
         }
-        Err(failure) => report.failure = Some(failure),
+        Err(BackupFailure::Damaged(failure)) => report.failure = Some(failure),
+        Err(BackupFailure::Inconclusive(cause)) => {
+            return Err(CliError::local(format_args!(
+                "the drill has no result, because this machine could not run a temporary node in {}: {cause}",
+                scratch.display()
+            )));
+        }
     }
     report.passed = report.failure.is_none();
     Ok(report)
@@ -137,12 +164,21 @@ fn check_stop(stop: &CancellationToken) -> Result<(), String> {
 }
 
 impl DrillReport {
+    fn is_backup_identified(&self) -> bool {
+        !self.cluster_id.is_empty()
+    }
+
     fn facts(&self) -> Vec<(&'static str, String)> {
         let UnwrapResults { keys, versions, internal_versions, failed_versions, failed } =
             &self.results;
+        let backup = if self.is_backup_identified() {
+            format!("of {} up to {}", self.cluster_id, self.index)
+        } else {
+            "damaged".to_owned()
+        };
         let mut facts = vec![
             ("result", if self.passed { "passed" } else { "FAILED" }.to_owned()),
-            ("backup", format!("of {} up to {}", self.cluster_id, self.index)),
+            ("backup", backup),
             ("kit", self.kit.clone()),
         ];
         if self.passed || *versions > 0 {

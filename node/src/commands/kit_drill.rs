@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use super::backup::{LoadedBackup, read_backup};
 use super::kits::check_kit;
+use super::shared::text;
 
 #[derive(Serialize)]
 struct BackupDrillReport {
@@ -55,7 +56,7 @@ fn drill_backup(
     // A drill must work on a machine without a writable disk.
     let scratch = memfd_create("backup", MemfdFlags::CLOEXEC).map_err(CliError::local)?;
     let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
-        .and_then(|identities| read_backup(file, &identities, scratch.into()))
+        .and_then(|identities| read_backup(file, &identities, scratch.into()).map_err(text))
         .map_err(CliError::local)?;
     let id = KitId(kit.id());
     let epochs = check_kit(&records, kit).map_err(to_error)?;

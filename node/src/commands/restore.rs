@@ -20,11 +20,11 @@ use super::backup::{self, LoadedBackup};
 use super::kits::escrowed_kek;
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{
-    OldCredentials, Predecessor, Signers, StorageOptions, SuccessorOptions, SuccessorReport,
+    OldCredentials, PlannedSuccessor, Predecessor, Signers, StorageOptions, SuccessorOptions,
     import_keks, needed_epochs, plan_successor, seed_replica,
 };
 use super::sysexits::{CommandError, Sysexits};
-use super::tombstones::{read_tombstones, revocations_since};
+use super::tombstones::read_tombstones;
 use crate::config::Config;
 use crate::data_dir::DataDir;
 use crate::logging::print_stderr;
@@ -49,8 +49,8 @@ pub(crate) struct Restore {
     /// The keys and credentials that were revoked since the backup, from `strongroom backup tombstones`
     #[arg(long, value_name = "F")]
     tombstones: Option<PathBuf>,
-    /// Keep the backup's tokens, machine secrets, certificates, grants and issuers, suspended until
-    /// `strongroom credential resume`; default: delete them
+    /// Keep the backup's tokens, machine secrets, certificates, grants, issuers and ACME accounts,
+    /// suspended until `strongroom credential resume`; default: delete them
     #[arg(long)]
     suspend_credentials: bool,
     /// The folder of the scheduled backups, from which to restore the archived audit log
@@ -77,7 +77,7 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     let scratch = backup::scratch_file(disk.unwrap_or(Path::new(".")))?;
     let read = tokio::task::spawn_blocking(move || {
         let identities = backup::identities(&identity)?;
-        let backup = backup::read_backup(&from, &identities, scratch)?;
+        let backup = backup::read_backup(&from, &identities, scratch).map_err(text)?;
         let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
         Ok::<_, String>((backup, archives))
     });
@@ -86,25 +86,11 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         "the backup is intact: cluster {} at index {}, {} records",
         backup.summary.cluster, backup.summary.index, backup.summary.records
     ));
-    let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster)).transpose()?;
-    let credentials = if restore.suspend_credentials {
-        OldCredentials::Suspend(revocations_since(&backup, tombstones.as_ref())?)
-    } else {
-        OldCredentials::Drop
-    };
-    let tombstones = tombstones.map(|list| list.keys);
-    match &tombstones {
-        None => print_stderr(format_args!(
-            "without --tombstones, keys that were compromised, destroyed or revoked after the \
-             backup return to their state in the backup"
-        )),
-        Some(list) if list.index < backup.summary.index => print_stderr(format_args!(
-            "the list of tombstones (index {}) is older than the backup: it can only add \
-             restrictions, not lift them",
-            list.index
-        )),
-        Some(_) => {}
-    }
+    let tombstones =
+        tombstones.map(|file| read_tombstones(&file, &backup.cluster, config.format_max));
+    let tombstones = tombstones.transpose()?;
+    let credentials =
+        if restore.suspend_credentials { OldCredentials::Suspend } else { OldCredentials::Drop };
     let kit = combine(&kit_shares)?;
 
     let dir = DataDir::lock(&config.data_dir)?;
@@ -126,7 +112,13 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     let options = SuccessorOptions { member, reason, credentials, tombstones, audit_from };
     let report = tokio::task::spawn_blocking(move || {
         let storage = StorageOptions::from_config(&config);
-        seed_from_backup(&dir, &storage, &backup, options, shares, archives.as_ref())
+        let successor = plan_from_backup(&storage, &backup, options, shares)?;
+        let records = &backup.records;
+        if let Some(archives) = &archives {
+            archives.save_unverified(dir.path(), records)?;
+        }
+        let mut leaves = archives.as_ref().map(|archives| archives.batches(records));
+        seed_replica(&dir, &storage, successor, records, leaves.as_mut().map(|leaves| leaves as _))
     });
     Ok(report.await.map_err(text)??.print()?)
 }
@@ -142,25 +134,18 @@ pub(super) async fn import_backup_keks(
     import_keks(slot, &needed_epochs(&backup.records)?, share).await
 }
 
-/// Writes the first node of the restored cluster to `dir`.
-pub(super) fn seed_from_backup(
-    dir: &DataDir,
+/// Plans the cluster that a backup is restored as.
+pub(super) fn plan_from_backup(
     storage: &StorageOptions,
     backup: &LoadedBackup,
     options: SuccessorOptions,
     shares: BTreeMap<Epoch, Vec<u8>>,
-    archives: Option<&AuditArchives>,
-) -> Result<SuccessorReport, String> {
+) -> Result<PlannedSuccessor, String> {
     let BackupSummary { index, term, .. } = backup.summary;
     let records = &backup.records;
     let predecessor =
         Predecessor { records, cause: SuccessionCause::Restored, term, index, last_term: term };
-    let successor = plan_successor(storage, &predecessor, options, shares)?;
-    if let Some(archives) = archives {
-        archives.save_unverified(dir.path(), records)?;
-    }
-    let mut leaves = archives.map(|archives| archives.batches(records));
-    seed_replica(dir, storage, successor, records, leaves.as_mut().map(|leaves| leaves as _))
+    plan_successor(storage, &predecessor, options, shares)
 }
 
 fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {

@@ -11,8 +11,8 @@ use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
 use crypto::sign::{MEMBER, OperatorPublic};
 use hsm::{NodeKeys, Slot};
 use model::{
-    AccessTombstones, Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState,
-    Records, SuccessionCause, SuccessionPlan, Tombstones, view,
+    Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState, Records,
+    SuccessionCause, SuccessionPlan, Tombstones, view,
 };
 use model_types::limits::OPERATOR_REASON_MAX;
 use model_types::{Epoch, MemberRole, Revision, Scope, Time};
@@ -22,6 +22,7 @@ use trust::{MemberStatement, TrustRoot};
 
 use super::key_counts::KeyCounts;
 use super::shared::{print_secret, text};
+use super::succession_warnings::warnings;
 use crate::config::Config;
 use crate::data_dir::{DataDir, LocalMembership};
 use crate::logging::print_stderr;
@@ -62,8 +63,7 @@ pub(crate) struct SuccessorOptions {
 pub(crate) enum OldCredentials {
     Keep,
     Drop,
-    /// Suspend them, except for those that these tombstones revoke.
-    Suspend(Option<AccessTombstones>),
+    Suspend,
 }
 
 /// The settings of a node that decide how its data is stored.
@@ -96,6 +96,7 @@ impl StorageOptions {
 pub(crate) struct PlannedSuccessor {
     plan: SuccessionPlan,
     changes: model::Changes,
+    warnings: Vec<String>,
     pinned: TrustRoot,
     last_term: u64,
     token: Option<String>,
@@ -123,6 +124,8 @@ pub(crate) struct SuccessorReport {
     token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<String>,
+    /// What the new cluster lacks, and where it differs from what the operator may expect.
+    warnings: Vec<String>,
     #[serde(skip)]
     has_approval_rules: bool,
 }
@@ -189,9 +192,7 @@ pub(crate) fn plan_successor<R: Records>(
     let (credentials, token) = match options.credentials {
         OldCredentials::Keep => (CredentialHandling::Kept, None),
         OldCredentials::Drop => (CredentialHandling::Dropped { bootstrap }, Some(token)),
-        OldCredentials::Suspend(tombstones) => {
-            (CredentialHandling::Suspended { bootstrap, tombstones }, Some(token))
-        }
+        OldCredentials::Suspend => (CredentialHandling::Suspended { bootstrap }, Some(token)),
     };
     // Fail early if the new cluster's data format version would exceed this node's `format_max`
     // setting, because the node would then refuse to open the data.
@@ -216,6 +217,8 @@ pub(crate) fn plan_successor<R: Records>(
     let plan = SuccessionPlan {
         cause: predecessor.cause,
         cluster: new_cluster_id(&environment).map_err(text)?,
+        // The only member would switch to this format as soon as it starts.
+        format: format_max,
         member: options.member,
         reason: options.reason,
         term: predecessor.term,
@@ -229,10 +232,13 @@ pub(crate) fn plan_successor<R: Records>(
         audit_from: options.audit_from,
         audit_details,
     };
-    let changes = model::create_successor(predecessor.records, &plan).map_err(text)?;
+    let model::Successor { changes, notes } =
+        model::create_successor(predecessor.records, &plan).map_err(text)?;
+    let warnings = warnings(predecessor.records, &plan, &notes).map_err(text)?;
     let authority = view::authority(predecessor.records).map_err(text)?;
     Ok(PlannedSuccessor {
         changes,
+        warnings,
         pinned,
         last_term: predecessor.last_term,
         token,
@@ -326,6 +332,7 @@ pub(crate) fn seed_replica(
     let PlannedSuccessor {
         plan,
         changes,
+        warnings,
         pinned,
         last_term,
         token,
@@ -385,6 +392,7 @@ pub(crate) fn seed_replica(
             .then(|| model::count_suspensions(&changes)),
         ca: authority_pem.filter(|_| token.is_some()),
         token,
+        warnings,
         has_approval_rules,
     })
 }
@@ -392,6 +400,9 @@ pub(crate) fn seed_replica(
 impl SuccessorReport {
     /// Prints the result as JSON to stdout, and the next steps to stderr.
     pub(crate) fn print(&self) -> Result<(), String> {
+        for warning in &self.warnings {
+            print_stderr(format_args!("warning: {warning}"));
+        }
         print_stderr(format_args!(
             "created the cluster {} with one node: start `strongroom server`, then join the \
              other nodes",
@@ -412,8 +423,8 @@ impl SuccessorReport {
                      suspended`. Sessions, secrets with limited uses and access keys are dropped"
                 )),
                 None => print_stderr(format_args!(
-                    "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
-                     and the bindings of external identities are kept"
+                    "tokens, sessions, machines' secrets, client certificates, grants, issuers and \
+                     ACME accounts are dropped; policies, machines and the bindings of external identities are kept"
                 )),
             }
             print_stderr(format_args!(

@@ -3,82 +3,105 @@
 use std::path::Path;
 
 use crypto::sign::OperatorPublic;
-use crypto::signed::{SignedStatement, TOMBSTONES};
+use crypto::signed::{SignedStatement, SignedStatementError, TOMBSTONES};
 use hex::FromHex;
 use model::{
-    AccessTombstones, Cluster, Compromise, LIFECYCLE_FORMAT, Phase, Principal, Revocation,
-    Tombstone, TombstoneState, Tombstones, view,
+    AccessTombstones, Cluster, Compromise, LIFECYCLE_FORMAT, MaterialId, Phase, Principal,
+    Revocation, Tombstone, TombstoneState, Tombstones,
 };
-use model_types::{KeyId, Lineage, Serial, Time, Version};
+use model_types::{ClusterId, KeyId, Lineage, Serial, Time, Version};
 
-use super::backup::LoadedBackup;
 use super::shared::text;
 use crate::logging::print_stderr;
 
-/// A tombstone list whose signatures are verified.
-pub(super) struct TombstoneList {
-    pub(super) keys: Tombstones,
-    access: Option<AccessTombstones>,
+/// Reads a list for a backup of `cluster`, which will be restored in the state format `format`.
+pub(super) fn read_tombstones(
+    file: &Path,
+    cluster: &Cluster,
+    format: u16,
+) -> Result<Tombstones, String> {
+    let contents = files::read_long_text(file).map_err(text)?;
+    parse_list(&contents, cluster, format).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<TombstoneList, String> {
-    let to_error = |error: String| format!("{}: {error}", file.display());
-    let read = files::read_long_text(file).map_err(text)?;
-    let signed =
-        SignedStatement::parse(read.trim()).map_err(|error| to_error(error.to_string()))?;
+fn parse_list(contents: &str, cluster: &Cluster, format: u16) -> Result<Tombstones, String> {
+    let signed = SignedStatement::parse(contents).map_err(text)?;
+    let parsed = serde_json::from_slice::<wire::TombstoneList>(signed.unverified().1);
+    // An unrelated cluster has other operators too, so its list would fail as badly signed.
+    if parsed
+        .as_ref()
+        .is_ok_and(|list| Lineage::parse(&list.keys.lineage_id) != Some(cluster.lineage))
+    {
+        return Err("the tombstones belong to another lineage than the backup".into());
+    }
     let operators: Vec<_> = cluster.operators.keys.iter().copied().map(OperatorPublic).collect();
     let threshold = usize::from(cluster.operators.threshold);
-    let statement = signed.verify(TOMBSTONES, &operators, threshold);
-    let statement = statement.map_err(|error| to_error(error.to_string()))?;
-    let wire::TombstoneList { keys: list, access } =
-        serde_json::from_slice(statement).map_err(|error| to_error(error.to_string()))?;
-    if Lineage::parse(&list.lineage_id) != Some(cluster.lineage) {
-        return Err(to_error("the tombstones belong to another lineage than the backup".into()));
-    }
-    check_tombstone_version(&list, cluster).map_err(to_error)?;
-    let malformed = || to_error("it contains a malformed tombstone".into());
-    let entries = list.tombstones.iter().map(|tombstone| {
-        let forbidden = match (tombstone.state, tombstone.destroy_at) {
-            (wire::TombstoneState::Disabled, _) => TombstoneState::Disabled,
-            (wire::TombstoneState::Destroyed, _) => TombstoneState::Destroyed,
-            (wire::TombstoneState::DestructionScheduled, Some(at)) => {
-                TombstoneState::DestructionScheduled { at: Time(at.0) }
-            }
-            (wire::TombstoneState::DestructionScheduled, None)
-            | (wire::TombstoneState::Unknown, _) => {
-                return None;
-            }
-        };
-        let key = KeyId::parse(&tombstone.key_id)?;
-        let final_phase = match tombstone.compromised.clone() {
-            Some(wire::Compromise { at, occurred_at, reason }) => {
-                let (at, occurred_at) = (Time(at.0), occurred_at.map(|at| Time(at.0)));
-                Some(Phase::Compromised(Box::new(Compromise { at, occurred_at, reason })))
-            }
-            None => tombstone.deactivated.then_some(Phase::Deactivated),
-        };
-        let version = tombstone.version.map(Version);
-        let still_processes = tombstone.still_processes;
-        let destroyed_at = tombstone.destroyed_at.map(|at| Time(at.0));
-        Some(Tombstone { key, version, forbidden, final_phase, still_processes, destroyed_at })
-    });
-    let access = access.map(|access| parse_access(&access).ok_or_else(malformed)).transpose()?;
-    let keys = Tombstones {
-        cluster: model_types::ClusterId::parse(&list.cluster_id),
+    signed.verify(TOMBSTONES, &operators, threshold).map_err(|error| {
+        if !matches!(error, SignedStatementError::TooFew { .. }) {
+            return error.to_string();
+        }
+        format!(
+            "{error}. The operators from the time of the backup must sign the list with `strongroom \
+             operator sign`, even if they were replaced later"
+        )
+    })?;
+    let wire::TombstoneList { keys: list, access } = parsed.map_err(text)?;
+    check_tombstone_version(&list, format)?;
+    let malformed = || "it contains a malformed tombstone".to_owned();
+    Ok(Tombstones {
+        cluster: ClusterId::parse(&list.cluster_id),
         index: list.index,
-        list: entries.collect::<Option<_>>().ok_or_else(malformed)?,
-        certificates: access
+        list: list
+            .tombstones
             .iter()
-            .flat_map(|access| access.revoked_certificates.clone())
-            .collect(),
+            .map(parse_tombstone)
+            .collect::<Option<_>>()
+            .ok_or_else(malformed)?,
+        access: access.map(|access| parse_access(&access).ok_or_else(malformed)).transpose()?,
+    })
+}
+
+fn parse_tombstone(tombstone: &wire::Tombstone) -> Option<Tombstone> {
+    let forbidden = match tombstone.state {
+        wire::TombstoneState::Disabled => TombstoneState::Disabled,
+        wire::TombstoneState::Destroyed => TombstoneState::Destroyed,
+        wire::TombstoneState::DestructionScheduled => {
+            TombstoneState::DestructionScheduled { at: Time(tombstone.destroy_at?.0) }
+        }
+        wire::TombstoneState::Unknown => return None,
     };
-    Ok(TombstoneList { keys, access })
+    let final_phase = match tombstone.compromised.clone() {
+        Some(wire::Compromise { at, occurred_at, reason }) => {
+            let occurred_at = occurred_at.map(|at| Time(at.0));
+            Some(Phase::Compromised(Box::new(Compromise { at: Time(at.0), occurred_at, reason })))
+        }
+        None => tombstone.deactivated.then_some(Phase::Deactivated),
+    };
+    Some(Tombstone {
+        key: KeyId::parse(&tombstone.key_id)?,
+        version: tombstone.version.map(Version),
+        forbidden,
+        final_phase,
+        still_processes: tombstone.still_processes,
+        destroyed_at: tombstone.destroyed_at.map(|at| Time(at.0)),
+        material: tombstone.material.iter().map(parse_material).collect::<Option<_>>()?,
+        awaits_import: tombstone.awaits_import,
+    })
+}
+
+fn parse_material(material: &wire::TombstoneMaterial) -> Option<MaterialId> {
+    let fingerprint = material.import_fingerprint.as_ref().map(FromHex::from_hex);
+    Some(MaterialId {
+        version: Version(material.version),
+        created_at: Time(material.created_at.0),
+        import_fingerprint: fingerprint.transpose().ok()?,
+    })
 }
 
 /// Checks the format version of a tombstone list (the keys revoked since a backup). Fails if it is
-/// too new for this program. Warns if the list or the backup is too old to represent compromised
+/// too new for this program. Warns if the list or the state format is too old to represent compromised
 /// keys, which are then restored as merely disabled.
-fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result<(), String> {
+fn check_tombstone_version(list: &wire::Tombstones, format: u16) -> Result<(), String> {
     let version = list.version.unwrap_or(1);
     let newest = wire::Tombstones::VERSION;
     if version > newest {
@@ -88,7 +111,7 @@ fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result
     }
     let cause = match version {
         1 => "a version 1 list of tombstones",
-        _ if cluster.format < LIFECYCLE_FORMAT => "a backup from before format 4",
+        _ if format < LIFECYCLE_FORMAT => "a `format_max` below 4",
         _ => return Ok(()),
     };
     if list.tombstones.iter().any(|tombstone| tombstone.state != wire::TombstoneState::Destroyed) {
@@ -124,34 +147,6 @@ fn parse_access(list: &wire::AccessTombstones) -> Option<AccessTombstones> {
         revoked_principals: revoked.collect::<Option<_>>()?,
         denied_credentials: denied.collect::<Option<_>>()?,
         revoked_certificates: certificates.collect::<Option<_>>()?,
+        rules: list.rules.clone().map(FromIterator::from_iter),
     })
-}
-
-/// Returns the list's revocations of access, or warns that it has none that are newer than the backup.
-pub(super) fn revocations_since(
-    backup: &LoadedBackup,
-    list: Option<&TombstoneList>,
-) -> Result<Option<AccessTombstones>, String> {
-    let cause = match list {
-        None => "there is no tombstone list",
-        Some(TombstoneList { access: None, .. }) => "the tombstone list covers only keys",
-        Some(TombstoneList { keys, access: Some(access) }) => {
-            // The log indexes of different clusters cannot be compared.
-            let is_newer = if keys.cluster == Some(backup.cluster.id) {
-                keys.index >= backup.summary.index
-            } else {
-                access.at > view::now(&backup.records).map_err(text)?
-            };
-            if is_newer {
-                let at = wire::Time(access.at.0);
-                print_stderr(format_args!("credentials that were revoked up to {at} stay revoked"));
-                return Ok(Some(access.clone()));
-            }
-            "the tombstone list is older than the backup"
-        }
-    };
-    print_stderr(format_args!(
-        "warning: {cause}, so credentials that were revoked after the backup can be resumed"
-    ));
-    Ok(None)
 }

@@ -77,6 +77,7 @@ impl Authenticator<'_> {
             Credential::AcmeBinding { id, revision } => {
                 let binding = require_present(view::acme_binding(self.view, *id)?)?;
                 require(binding.revision == *revision)?;
+                self.check_not_suspended(&CredentialId::AcmeAccount(*id))?;
                 let validity = (binding.created_at, None);
                 return self.holder_caller(Principal::Machine(*id), AuthMethod::Machine, validity);
             }

@@ -101,7 +101,7 @@ impl AuditService {
                 started.elapsed() < SEARCH_TIME_MAX
             })?;
             warnings.extend(known_after.map(|at| format!(
-                "Uses before {at} were not checked, because their audit records are no longer on this node or are too many. Ask again for a period that ends at that time."
+                "Uses before {at} were not checked, because their audit records are no longer on this node or are too many. If they are too many, ask again for a period that ends at that time."
             )));
         } else {
             warnings.push("Uses were not checked, because you may not read the audit log.".into());

@@ -16,7 +16,9 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{BackupRecord, CredentialId, LifetimeKind, Principal, Records, Token, view};
+use model::{
+    BackupRecord, CredentialId, LifetimeKind, PendingErasure, Principal, Records, Token, view,
+};
 use model_types::{Namespace, NodeId, Right, Scope, Span, Time, TokenRole};
 use pipeline::{AuthorizationContext, Error, RequestContext};
 use values::Findings;
@@ -35,6 +37,10 @@ use crate::status::poller::BROADCAST_TIMEOUT;
 
 /// The most groups of expiring credentials that get a finding of their own.
 const NAMED_GROUPS_MAX: usize = 20;
+/// The most pending erasures that get a finding of their own.
+const NAMED_ERASURES_MAX: usize = 100;
+/// How many destructions and expiries of each kind are examined.
+const ERASURE_CANDIDATES_MAX: usize = 2_000;
 /// How many tokens with the name `bootstrap` are examined.
 const BOOTSTRAP_CANDIDATES_MAX: usize = 1_000;
 
@@ -81,6 +87,7 @@ impl Doctor {
                     authz.is_allowed(Right::ListKeys, &Scope::Namespace(ca.namespace.clone()))?;
                 expiring_cas.push(is_visible.then_some(ca));
             }
+            let (pending_erasures, unnamed_erasures) = pending_erasures(authz)?;
             Ok(Facts {
                 now: authz.now(),
                 format: status.format,
@@ -115,6 +122,8 @@ impl Doctor {
                 expiring,
                 expiring_cas,
                 unnamed_expiring,
+                pending_erasures,
+                unnamed_erasures,
             })
         })?;
         Ok(Findings { findings: findings::findings(&facts) })
@@ -165,6 +174,23 @@ fn split_by_visibility(
             named.push(group.clone());
         } else {
             unnamed += group.count;
+        }
+    }
+    Ok((named, unnamed))
+}
+
+/// Returns the inherited destructions and expiries to name, and the number of the others.
+fn pending_erasures(
+    authz: &AuthorizationContext<'_>,
+) -> Result<(Vec<PendingErasure>, usize), Error> {
+    let mut named = Vec::new();
+    let mut unnamed = 0;
+    for pending in view::pending_erasures(authz, ERASURE_CANDIDATES_MAX)? {
+        let namespace = Scope::Namespace(pending.key.namespace.clone());
+        if named.len() < NAMED_ERASURES_MAX && authz.is_allowed(Right::ListKeys, &namespace)? {
+            named.push(pending);
+        } else {
+            unnamed += 1;
         }
     }
     Ok((named, unnamed))

@@ -5,7 +5,7 @@ use axum::body::Body;
 use futures_util::stream;
 use gateway::requests::{ListTombstones, RecordDrill};
 use gateway::{Dispatcher, Services, TombstonePage};
-use model::{Phase, Tombstone, TombstoneState};
+use model::{MaterialId, Phase, Tombstone, TombstoneState};
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -88,5 +88,15 @@ fn to_response(tombstone: &Tombstone) -> wire::Tombstone {
         compromised: tombstone.final_phase.as_ref().and_then(render::compromise),
         deactivated: tombstone.final_phase == Some(Phase::Deactivated),
         still_processes: tombstone.still_processes,
+        material: tombstone.material.iter().map(render_material).collect(),
+        awaits_import: tombstone.awaits_import,
+    }
+}
+
+fn render_material(material: &MaterialId) -> wire::TombstoneMaterial {
+    wire::TombstoneMaterial {
+        version: material.version.0,
+        created_at: render::time(material.created_at),
+        import_fingerprint: material.import_fingerprint.map(hex::encode),
     }
 }

@@ -97,6 +97,24 @@ pub struct Tombstone {
     /// not know those three states.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
+    /// The material of the version, or of each version of a destroyed key. A restore erases no other
+    /// material. Absent if a node of a release before 0.5 answered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub material: Vec<TombstoneMaterial>,
+    /// True if the version's imported material was deleted. The `state` field then says `disabled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_import: bool,
+}
+
+/// Identifies the material of one key version. Version numbers can repeat after a restore.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct TombstoneMaterial {
+    pub version: u32,
+    pub created_at: Time,
+    /// A keyed hash of imported material, as 64 hexadecimal digits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import_fingerprint: Option<String>,
 }
 
 words! {

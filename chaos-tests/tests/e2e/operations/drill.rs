@@ -62,7 +62,8 @@ async fn a_drill_needs_the_right_kit_and_records_its_result() {
         ("drill covered --share x y", 2, right_kit.as_str()),
         ("drill covered --share a a", 1, "are needed"),
         ("drill covered --share a b --scratch missing", 1, "scratch file in missing"),
-        ("drill cut --share a b", 1, "error: cut: "),
+        ("drill cut --share a b --record", 2, "the drill failed: cut: "),
+        ("drill missing --share a b --record", 1, "error: missing: "),
     ] {
         let printed = output_text(&cli(&format!("backup {arguments} -i key"), code).await);
         assert!(printed.contains(expected), "{arguments}: {printed}");
@@ -71,7 +72,29 @@ async fn a_drill_needs_the_right_kit_and_records_its_result() {
     let log = output_text(&cli("audit search --action record_drill -o json", 0).await);
     assert!(log.contains(report["state_digest"].as_str().unwrap()), "{log}");
     assert!(log.contains("is not wrapped to the kit"), "a failure is recorded too: {log}");
+    assert!(log.contains("cut: it was") && !log.contains("missing: "), "{log}");
     assert!(!log.contains(&right_kit), "nothing is recorded without --record: {log}");
+}
+
+#[tokio::test]
+async fn a_full_scratch_disk_gives_no_result() {
+    let backup = ReleasedBackup::unpack();
+    // The first size is too small for the decrypted backup, and the second for the temporary node.
+    for size in ["4k", "4m"] {
+        let scratch = tempfile::tempdir().unwrap();
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "--map-root-user", "sh", "-c"]);
+        command.arg(format!(
+            "mount -t tmpfs -o size={size} tmpfs \"$0\" && exec \"$@\" --scratch \"$0\""
+        ));
+        let output = run(backup.add_drill(command.arg(scratch.path()).arg(binary()))).await;
+        let printed = output_text(&output);
+        assert_eq!(output.status.code(), Some(1), "{size}: {printed}");
+        assert!(
+            printed.contains("No space left") && !printed.contains("FAILED"),
+            "{size}: {printed}"
+        );
+    }
 }
 
 #[tokio::test]

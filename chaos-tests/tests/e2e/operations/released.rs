@@ -443,6 +443,11 @@ async fn restore_and_decrypt(expectations: &Expectations, data: &Path, options: 
         decrypt_all(std::slice::from_ref(&client), expectations, &values).await,
         values.len()
     );
+    let last_destruction = client.cluster().await.expect("the status").last_destruction;
+    assert!(
+        last_destruction.as_ref().is_none_or(|last| last.at < expectations.at),
+        "{last_destruction:?}"
+    );
     let user = client.with_token(&expectations.tokens.user).expect("a token");
     assert_eq!(user.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
     if !options.is_empty() {

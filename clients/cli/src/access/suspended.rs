@@ -105,7 +105,7 @@ fn find<'a>(
     all: &'a [SuspendedCredential],
     text: &str,
 ) -> Result<&'a SuspendedCredential, CliError> {
-    let kinds = ["token", "secret", "certificate", "grant", "issuer"];
+    let kinds = ["token", "secret", "certificate", "grant", "acme", "issuer"];
     let is_full_id = text.split_once(':').is_some_and(|(kind, _)| kinds.contains(&kind));
     let matches = |credential: &&SuspendedCredential| {
         if is_full_id || text.is_empty() {

@@ -25,6 +25,11 @@ impl Client {
             all.revoked_principals.extend(page.revoked_principals);
             all.refused_credentials.extend(page.refused_credentials);
             all.revoked_certificates.extend(page.revoked_certificates);
+            // The rules are complete only if every page has them.
+            all.rules = all.rules.zip(page.rules).map(|(mut rules, more)| {
+                rules.extend(more);
+                rules
+            });
             all
         });
         Ok(merged.expect("at least one page was fetched"))

@@ -133,7 +133,12 @@ impl ApplyContext<'_> {
             primary.wrapped.is_none() && primary.state.destroyed_at().is_none();
         key.lifecycle.is_worn = self.reached_rotation_threshold(&key, key.primary)?;
         key.lifecycle_mut().refresh_state();
-        self.save_key_with_receipt(key.as_of(self.now))
+        let mut key = key.as_of(self.now);
+        // The key may have expired since its backup, but that expiry may also have been removed.
+        if self.has_format_7()? {
+            key.state = key.state.destroyed_no_earlier_than(self.now.plus(crate::ERASURE_HOLD));
+        }
+        self.save_key_with_receipt(key)
     }
 
     /// Restores a key like [`Self::restore_key`], and its attributes if the key did not exist.

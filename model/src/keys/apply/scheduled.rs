@@ -13,6 +13,7 @@ impl ApplyContext<'_> {
     /// Runs the scheduled key transitions and destructions that are due. Called for each `Tick`
     /// command.
     pub(crate) fn run_scheduled_transitions(&mut self) -> Result<Receipt, ApplyError> {
+        let may_destroy = self.advance_erasure_hold()?;
         for (_, id, _) in view::due(&self.draft, ScheduledAction::Date, self.now, DUE_BATCH_SIZE)? {
             self.apply_due_transitions(self.load_key(id)?)?;
         }
@@ -25,7 +26,9 @@ impl ApplyContext<'_> {
         {
             self.expire_material(id, version)?;
         }
-        self.destroy_due()?;
+        if may_destroy {
+            self.destroy_due()?;
+        }
         self.scan_legacy_keys()?;
         Ok(Receipt::Done)
     }
@@ -52,6 +55,12 @@ impl ApplyContext<'_> {
     fn expire_material(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         let mut key = self.load_key(id)?;
         let mut stored = self.load_version(&key, version)?;
+        if !key.deletion_protection
+            && let Some(until) = self.held_until(&key, stored.created_at)?
+        {
+            self.append_key_event(&key, version, "retire_version")?;
+            return self.postpone_material_expiry(key, stored, until);
+        }
         if let Some(imported) = &mut stored.imported {
             imported.expires_at = None;
         }

@@ -40,8 +40,14 @@ impl ApplyContext<'_> {
         if before.next_transition_at().is_none_or(|next| next > self.now) {
             return Ok(before);
         }
-        let key = before.clone().as_of(self.now);
-        let action = if key.lifecycle.expires_at != before.lifecycle.expires_at {
+        let mut key = before.clone().as_of(self.now);
+        let has_expired = key.lifecycle.expires_at != before.lifecycle.expires_at;
+        if has_expired && let Some(until) = self.held_until(&key, key.created_at)? {
+            // A destruction that was scheduled for an earlier time keeps that time.
+            let earliest = before.state.destroy_at().map_or(until, |at| at.min(until));
+            key.state = key.state.destroyed_no_earlier_than(earliest);
+        }
+        let action = if has_expired {
             "expire_key"
         } else if key.lifecycle.phase == Phase::Active {
             "activate_key"

@@ -24,6 +24,9 @@ impl ApplyContext<'_> {
             check_key_state(&before, step.operation())?;
             let mut key = before.clone();
             key.lifecycle_mut().apply_step(step, self.now);
+            if *step == LifecycleStep::CancelDestruction && self.has_format_7()? {
+                key.lifecycle.is_worn |= self.has_missed_bulk_rotation(&key)?;
+            }
             if key == before {
                 return Ok(Receipt::Key(Box::new(key)));
             }

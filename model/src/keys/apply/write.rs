@@ -24,6 +24,10 @@ impl ApplyContext<'_> {
         Ok(self.cluster()?.format >= crate::FORMAT_6)
     }
 
+    pub(crate) fn has_format_7(&self) -> Result<bool, ApplyError> {
+        Ok(self.cluster()?.format >= crate::FORMAT_7)
+    }
+
     /// Adds a new version to a key and makes it primary.
     pub(crate) fn rotate_to_next_version(
         &mut self,

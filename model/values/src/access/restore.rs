@@ -9,7 +9,7 @@ use crate::Time;
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SuspendedCredential {
-    /// `token:ID`, `secret:ID`, `certificate:ID`, `grant:ID` or `issuer:NAME`.
+    /// `token:ID`, `secret:ID`, `certificate:ID`, `grant:ID`, `acme:ID` or `issuer:NAME`.
     pub id: String,
     /// For a secret, this is the name of its machine.
     pub name: String,
@@ -81,6 +81,10 @@ pub struct AccessTombstones {
     /// is told to drop all credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked_certificates: Vec<crate::certificates::RevokedCertificate>,
+    /// The fingerprints of the policies, certificate profiles, machines and other rules that are in
+    /// force, each as `KIND:HASH`. Absent if a node of a release before 0.5 answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<Vec<String>>,
     /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,

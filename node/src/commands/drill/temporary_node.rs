@@ -15,11 +15,12 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::check_stop;
+use crate::commands::backup::BackupFailure::{self, Damaged, Inconclusive};
 use crate::commands::backup::LoadedBackup;
-use crate::commands::restore::{import_backup_keks, seed_from_backup};
+use crate::commands::restore::{import_backup_keks, plan_from_backup};
 use crate::commands::shared::text;
 use crate::commands::succession::{
-    OldCredentials, StorageOptions, SuccessorOptions, member_statement,
+    OldCredentials, StorageOptions, SuccessorOptions, member_statement, seed_replica,
 };
 use crate::data_dir::DataDir;
 
@@ -28,17 +29,20 @@ const NAME: &str = "drill";
 const HSM_DEADLINE: std::time::Duration = std::time::Duration::from_hours(24);
 
 /// Restores `backup` in `directory`, and calls `inspect` with the node's state and HSM. Blocks.
+///
+/// The backup's checksums and KEKs are verified already, so failures of the node's files or of its
+/// HSM say nothing about the backup.
 pub(super) fn with_restored_node<T>(
     directory: &Path,
     backup: &LoadedBackup,
     kit: &KitPrivateKey,
     stop: &CancellationToken,
     inspect: impl FnOnce(&dyn Records, &Slot) -> Result<T, String>,
-) -> Result<T, String> {
-    let dir = DataDir::lock(directory).map_err(text)?;
-    let slot = create_slot(directory)?;
+) -> Result<T, BackupFailure> {
+    let dir = DataDir::lock(directory).map_err(inconclusive)?;
+    let slot = create_slot(directory).map_err(Inconclusive)?;
     let outcome = restore(&dir, &slot, backup, kit, stop).and_then(|replica| {
-        let outcome = inspect(&replica, &slot);
+        let outcome = inspect(&replica, &slot).map_err(Damaged);
         replica.close();
         outcome
     });
@@ -61,11 +65,13 @@ fn restore(
     backup: &LoadedBackup,
     kit: &KitPrivateKey,
     stop: &CancellationToken,
-) -> Result<SurvivingReplica, String> {
+) -> Result<SurvivingReplica, BackupFailure> {
     let runtime = Handle::current();
-    let keys = runtime.block_on(slot.node_keys(NAME)).map_err(text)?;
-    let shares = runtime.block_on(import_backup_keks(slot, &keys, backup, Some(kit)))?;
-    check_stop(stop)?;
+    let keys = runtime.block_on(slot.node_keys(NAME)).map_err(inconclusive)?;
+    let shares = runtime
+        .block_on(import_backup_keks(slot, &keys, backup, Some(kit)))
+        .map_err(Inconclusive)?;
+    check_stop(stop).map_err(Inconclusive)?;
     let statement = member_statement(&backup.cluster, NAME, &keys);
     let member = Member {
         node: statement.node,
@@ -87,8 +93,14 @@ fn restore(
         audit_from: u64::MAX,
     };
     let storage = StorageOptions { format_max: model::FORMAT, audit_disk: None };
-    seed_from_backup(dir, &storage, backup, options, shares, None)?;
-    check_stop(stop)?;
-    let local = dir.read(NAME).map_err(text)?.ok_or("the restore created no node")?;
-    SurvivingReplica::open(&storage.replica_config(dir, &local)).map_err(text)
+    let successor = plan_from_backup(&storage, backup, options, shares).map_err(Damaged)?;
+    seed_replica(dir, &storage, successor, &backup.records, None).map_err(Inconclusive)?;
+    check_stop(stop).map_err(Inconclusive)?;
+    let local = dir.read(NAME).map_err(inconclusive)?;
+    let local = local.ok_or_else(|| inconclusive("the restore created no node"))?;
+    SurvivingReplica::open(&storage.replica_config(dir, &local)).map_err(inconclusive)
+}
+
+fn inconclusive(error: impl std::fmt::Display) -> BackupFailure {
+    Inconclusive(error.to_string())
 }

@@ -87,6 +87,7 @@ impl AccessService {
                 revoked_principals: revoked.collect(),
                 refused_credentials: refused.collect(),
                 revoked_certificates: list.revoked_certificates.iter().map(certificate).collect(),
+                rules: list.rules.map(Vec::from_iter),
                 next_page_token: next.map(hex::encode),
             })
         };
@@ -110,8 +111,8 @@ fn parse_selection(params: &messages::ResumeCredentials) -> Result<ResumeCredent
             let ids = ids.iter().map(|id| CredentialId::parse(id)).collect::<Option<_>>();
             ids.map(ResumeCredentials::Listed).ok_or_else(|| {
                 validate::invalid(
-                    "each of `ids` must be token:ID, secret:ID, certificate:ID, grant:ID or \
-                     issuer:NAME",
+                    "each of `ids` must be token:ID, secret:ID, certificate:ID, grant:ID, acme:ID \
+                     or issuer:NAME",
                 )
             })
         }

@@ -46,6 +46,9 @@ pub(super) struct Facts {
     pub(super) expiring: Vec<ExpiringGroup>,
     /// The number of expiring credentials that are not in `expiring`.
     pub(super) unnamed_expiring: usize,
+    /// The destructions and expiries that a restore or recovery has inherited.
+    pub(super) pending_erasures: Vec<model::PendingErasure>,
+    pub(super) unnamed_erasures: usize,
 }
 
 #[derive(Debug, Default)]

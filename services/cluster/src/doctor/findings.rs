@@ -1,6 +1,6 @@
 //! Decides from the facts what keeps a cluster from being fit for production.
 
-use model::{FORMAT_6, LifetimeKind};
+use model::{ErasureCause, FORMAT_6, LifetimeKind, PendingErasure};
 use model_types::{Minting, Span, Time};
 use telemetry::Label;
 use values::{Finding, Severity};
@@ -38,6 +38,8 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         authority,
     ];
     let mut all: Vec<_> = facts.members.iter().flat_map(member).collect();
+    all.extend(facts.pending_erasures.iter().map(pending_erasure));
+    all.extend(unnamed_erasures(facts.unnamed_erasures));
     all.extend(checks.iter().filter_map(|check| check(facts)));
     all.extend(facts.failing_sinks.iter().map(|id| failing_sink(id.as_deref())));
     all.extend(facts.expiring_cas.iter().map(|ca| expiring_ca(ca.as_ref(), facts.now)));
@@ -229,6 +231,35 @@ fn suspended_credentials(facts: &Facts) -> Option<Finding> {
                    revoke each one.";
     let fix = "strongroom credential suspended";
     facts.has_suspended_credentials.then(|| warning("suspended_credentials", message, fix))
+}
+
+fn pending_erasure(pending: &PendingErasure) -> Finding {
+    let PendingErasure { key, version, cause, at } = pending;
+    let subject = version
+        .map_or_else(|| "The key".to_owned(), |version| format!("Version {version} of the key"));
+    let expiry = key.lifecycle.expires_at.filter(|_| *cause == ErasureCause::KeyExpiry);
+    let expiry = expiry.map(|at| format!("expires at {} and ", time(at))).unwrap_or_default();
+    let cause = match cause {
+        ErasureCause::Destruction => "destruction",
+        ErasureCause::KeyExpiry | ErasureCause::MaterialExpiry => "expiry",
+    };
+    let message = format!(
+        "{subject} {} in {} {expiry}will be erased at {}. Its {cause} dates from before the restore or \
+         recovery, and may have been cancelled since. If you need the key, cancel the {cause}.",
+        key.name,
+        key.namespace,
+        time(*at)
+    );
+    warning("pending_erasure", &message, &fixes::cancel_erasure(pending))
+}
+
+fn unnamed_erasures(count: usize) -> Option<Finding> {
+    let message = format!(
+        "Keys or versions not named here, at least {count}, will be erased. Their destruction or expiry dates from before the \
+         restore or recovery, and may have been cancelled since. Review the keys as an auditor of the \
+         cluster."
+    );
+    (count > 0).then(|| warning("pending_erasure", &message, "strongroom inventory"))
 }
 
 fn minting(facts: &Facts) -> Option<Finding> {

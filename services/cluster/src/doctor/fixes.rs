@@ -1,7 +1,7 @@
 //! Writes the shell commands that fix findings. Each command uses the file names that the earlier
 //! ones create, and none overwrites a key or a backup.
 
-use model::{CredentialLifetime, LifetimeKind};
+use model::{CredentialLifetime, ErasureCause, LifetimeKind, PendingErasure};
 use model_types::Namespace;
 
 use super::facts::{BootstrapToken, Facts};
@@ -93,6 +93,36 @@ pub(super) fn renew(credential: &CredentialLifetime) -> String {
             "client-certificate create --principal {principal} --out renewed-{id} -- {name}"
         ),
     };
+    in_namespace(namespace, &command)
+}
+
+pub(super) fn cancel_erasure(
+    PendingErasure { key, version, cause, .. }: &PendingErasure,
+) -> String {
+    let name = quote(&key.name);
+    let target = version
+        .map_or_else(|| format!("-- {name}"), |version| format!("--version {version} -- {name}"));
+    let enable = format!("enable {target}");
+    let keep_material = format!("update --material-expires-at none -- {name}");
+    let steps = match cause {
+        ErasureCause::Destruction => vec![format!("cancel-destruction {target}"), enable],
+        ErasureCause::KeyExpiry => vec![format!("update --expires-at none {target}")],
+        ErasureCause::MaterialExpiry if *version == Some(key.primary) => {
+            vec![keep_material, enable]
+        }
+        // Only the primary version's expiry can be changed.
+        ErasureCause::MaterialExpiry => vec![
+            enable,
+            format!("primary {target}"),
+            keep_material,
+            format!("primary --version {} -- {name}", key.primary),
+        ],
+    };
+    let command = |step: &String| in_namespace(&key.namespace, &format!("key {step}"));
+    steps.iter().map(command).collect::<Vec<_>>().join(" &&\n")
+}
+
+fn in_namespace(namespace: &Namespace, command: &str) -> String {
     if *namespace == Namespace::default() {
         format!("strongroom {command}")
     } else {

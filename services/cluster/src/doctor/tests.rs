@@ -72,6 +72,8 @@ fn healthy() -> Facts {
         expiring: Vec::new(),
         expiring_cas: Vec::new(),
         unnamed_expiring: 0,
+        pending_erasures: Vec::new(),
+        unnamed_erasures: 0,
     }
 }
 
@@ -117,6 +119,7 @@ const CASES: &[Case] = &[
     ("warning fault_tolerance", "on kms-2,", |facts| facts.members[1].is_voter_without_zone = true),
     ("warning software_hsm", "on kms-1.", |facts| facts.members[0].hsm = "embedded ".into()),
     ("warning software_hsm", "on kms-3.", |facts| facts.members[2].hsm = "pkcs11 SoftHSM project".into()),
+    ("warning pending_erasure", "at least 3,", |facts| facts.unnamed_erasures = 3),
     ("serious exposed_keys", "inventory", |facts| facts.has_exposed_keys = true),
     ("serious no_recovery_kit, warning no_drill", "operator-2.pem", |facts| facts.kits.clear()),
     ("serious no_recovery_kit", "active KEK", |facts| facts.kits[0].escrowed = false),

@@ -33,7 +33,10 @@ async fn a_secret_is_stored_encrypted_and_read_after_a_restart() {
     let mut get = control_plane.command("etcdctl");
     get.args(["--endpoints", &control_plane.etcd_url, "get", "/registry/secrets/default/db"]);
     let stored = String::from_utf8_lossy(&run(&mut get).await.stdout).into_owned();
-    assert!(stored.contains("k8s:enc:kms:v2:strongroom:") && !stored.contains(PASSWORD), "{stored}");
+    assert!(
+        stored.contains("k8s:enc:kms:v2:strongroom:") && !stored.contains(PASSWORD),
+        "{stored}"
+    );
 
     // A new API server has no cached data key, so it must ask the provider to decrypt one.
     api_server.kill().await.unwrap();
@@ -55,13 +58,17 @@ impl<'a> ControlPlane<'a> {
     fn start(folder: &'a Path, provider_socket: &Path) -> Self {
         let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
         let public_key = STANDARD.encode(identity.signing_key.subject_public_key_info());
-        let configuration = fs::read_to_string("../packaging/kubernetes/encryption-configuration.yaml")
-            .unwrap()
-            .replace("/run/strongroom-k8s-kms/kms.sock", provider_socket.to_str().unwrap());
+        let configuration =
+            fs::read_to_string("../packaging/kubernetes/encryption-configuration.yaml")
+                .unwrap()
+                .replace("/run/strongroom-k8s-kms/kms.sock", provider_socket.to_str().unwrap());
         for (name, contents) in [
             ("api.crt", identity.cert.pem()),
             ("api.key", identity.signing_key.serialize_pem()),
-            ("api.pub", format!("-----BEGIN PUBLIC KEY-----\n{public_key}\n-----END PUBLIC KEY-----\n")),
+            (
+                "api.pub",
+                format!("-----BEGIN PUBLIC KEY-----\n{public_key}\n-----END PUBLIC KEY-----\n"),
+            ),
             ("tokens.csv", "admin-token,admin,1,system:masters\n".into()),
             ("encryption.yaml", configuration),
         ] {
@@ -69,7 +76,8 @@ impl<'a> ControlPlane<'a> {
         }
         let etcd_url = format!("http://{}", reserve_address());
         let peer_url = format!("http://{}", reserve_address());
-        let mut control_plane = Self { folder, api_address: reserve_address(), etcd_url, etcd: None };
+        let mut control_plane =
+            Self { folder, api_address: reserve_address(), etcd_url, etcd: None };
         let options = format!(
             "--data-dir etcd --listen-client-urls {0} --advertise-client-urls {0} --listen-peer-urls {peer_url} \
              --initial-advertise-peer-urls {peer_url} --initial-cluster default={peer_url}",
@@ -104,7 +112,8 @@ impl<'a> ControlPlane<'a> {
         if let Some(body) = body {
             curl.args(["--header", "content-type: application/json", "--data", &body.to_string()]);
         }
-        let output = run(curl.arg(format!("https://127.0.0.1:{}{path}", self.api_address.port()))).await;
+        let output =
+            run(curl.arg(format!("https://127.0.0.1:{}{path}", self.api_address.port()))).await;
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
     }
 

@@ -1,0 +1,82 @@
+//! What a restore or recovery must tell its operator.
+
+use std::collections::BTreeSet;
+
+use model_types::{KeyName, Namespace, Version};
+
+use crate::keys::Key;
+use crate::machine::{Changes, tables};
+
+/// Something that a restore or recovery did or could not do, and that its operator may not expect.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum SuccessionNote {
+    /// The list is not known to be newer than the state, so it could only add restrictions.
+    ListNotNewer,
+    /// The list has no complete record of credentials that is newer than the state.
+    AccessNotCovered,
+    /// The list is from before release 0.5, and has no policies, profiles, machines or kits.
+    RulesNotCovered,
+    /// The list reports an erasure, but does not prove that it concerned all of this material.
+    /// The key or version is disabled, unless it stays scheduled for destruction.
+    ErasureUnproven {
+        key: KeyReference,
+        /// The versions for which the list does prove it.
+        erased: Vec<Version>,
+        stays_scheduled: bool,
+    },
+    /// The list shows that a scheduled destruction was cancelled. The key or version is disabled.
+    DestructionCancelled(KeyReference),
+    /// The list reports a scheduled destruction that may have been cancelled. The key or version is
+    /// disabled instead.
+    DestructionNotScheduled(KeyReference),
+    /// The list is about another version with the same number, so this one is unchanged.
+    OtherVersion(KeyReference),
+    /// A rule was removed or restricted, because the list shows that it had been deleted or changed.
+    /// The text describes the rule and what happened to it.
+    RevocationRepeated(String),
+    /// The list shows that this policy had been deleted or changed. It stays, because it forbids.
+    ForbidKept(String),
+    /// The list shows that these kinds of rule differed, but does not contain the rules.
+    RulesDiffer(BTreeSet<String>),
+    /// The list has dropped the last recovery kit that the state had.
+    NoKitLeft,
+    Dropped(DroppedRecords, usize),
+}
+
+/// Names a key, or one of its versions.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct KeyReference {
+    pub namespace: Namespace,
+    pub name: KeyName,
+    pub version: Option<Version>,
+}
+
+/// A kind of record that users must create again after a restore or recovery.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum DroppedRecords {
+    AccessKeys,
+    AcmeBindings,
+    ApprovalRequests,
+    PreferredZone,
+}
+
+impl KeyReference {
+    pub(super) fn new(key: &Key, version: Option<Version>) -> Self {
+        Self { namespace: key.namespace.clone(), name: key.name.clone(), version }
+    }
+}
+
+/// Counts the records that the writes of a restore or recovery delete.
+pub(super) fn dropped(changes: &Changes) -> impl Iterator<Item = SuccessionNote> + '_ {
+    let kinds = [
+        (DroppedRecords::AccessKeys, tables::ACCESS_KEY),
+        (DroppedRecords::AcmeBindings, tables::ACME_BINDING),
+        (DroppedRecords::ApprovalRequests, tables::APPROVAL),
+        (DroppedRecords::PreferredZone, tables::PREFERRED_ZONE),
+    ];
+    kinds.into_iter().filter_map(|(kind, table)| {
+        let writes = changes.range(vec![table]..vec![table + 1]);
+        let count = writes.filter(|(_, value)| value.is_none()).count();
+        (count > 0).then_some(SuccessionNote::Dropped(kind, count))
+    })
+}

@@ -1,0 +1,279 @@
+//! Checks P9 on random histories, in which any backup is restored with any tombstone list.
+//!
+//! Every piece of key material is a unique number, so the model needs no version numbers, log
+//! indexes or cluster ids to say which material a cluster has erased.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model_types::{ClusterId, Epoch, KeyId, Minting, Span, Time, Version};
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use super::audit::audited;
+use super::changes::*;
+use super::erasure_hold::{in_old_form, wait};
+use super::lifecycle::{NONE, amend, begin_import, external, hours, step, with};
+use super::replica::{Replica, plan};
+use crate::*;
+
+const KEYS: [&str; 3] = ["plain", "expiry", "import"];
+
+#[derive(Clone, Debug)]
+enum Event {
+    Rotate(&'static str),
+    Step(&'static str, Option<u32>, LifecycleStep),
+    ScheduleDestruction(&'static str, Option<u32>),
+    /// Schedules a destruction, and waits until it is due.
+    Destroy(&'static str, Option<u32>),
+    Import {
+        version: u32,
+        expires: bool,
+    },
+    DeleteMaterial,
+    RemoveExpiries,
+    Wait {
+        days: u64,
+    },
+    Backup,
+    List {
+        is_old_form: bool,
+    },
+    Restore {
+        backup: Index,
+        list: Option<Index>,
+        days_until_start: u64,
+    },
+    Recover,
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    let key = || select(&KEYS[..]);
+    let version = || prop::option::weighted(0.7, 1..4_u32);
+    let steps =
+        vec![LifecycleStep::Disable, LifecycleStep::Enable, LifecycleStep::CancelDestruction];
+    let restore =
+        (any::<Index>(), prop::option::weighted(0.8, any::<Index>()), select(vec![0, 0, 9]));
+    prop_oneof![
+        5 => key().prop_map(Event::Rotate),
+        4 => (key(), version(), select(steps)).prop_map(|(key, version, step)| Event::Step(key, version, step)),
+        2 => (key(), version()).prop_map(|(key, version)| Event::ScheduleDestruction(key, version)),
+        3 => (key(), version()).prop_map(|(key, version)| Event::Destroy(key, version)),
+        3 => (1..3_u32, any::<bool>()).prop_map(|(version, expires)| Event::Import { version, expires }),
+        1 => Just(Event::DeleteMaterial),
+        1 => Just(Event::RemoveExpiries),
+        1 => select(vec![1, 8]).prop_map(|days| Event::Wait { days }),
+        4 => Just(Event::Backup),
+        4 => any::<bool>().prop_map(|is_old_form| Event::List { is_old_form }),
+        6 => restore.prop_map(|(backup, list, days_until_start)| Event::Restore { backup, list, days_until_start }),
+        1 => Just(Event::Recover),
+    ]
+}
+
+/// A cluster, and the material that it or its predecessors have erased.
+#[derive(Clone)]
+struct ModelledCluster {
+    replica: Replica,
+    erased: BTreeSet<u64>,
+}
+
+/// A tombstone list, and what it should prove.
+struct ModelledList {
+    tombstones: Tombstones,
+    erased: BTreeSet<u64>,
+    revoked: BTreeSet<u64>,
+    is_old_form: bool,
+}
+
+struct History {
+    live: ModelledCluster,
+    backups: Vec<ModelledCluster>,
+    lists: Vec<ModelledList>,
+    /// The last number that was used for material or an id.
+    counter: u64,
+}
+
+fn material(number: u64) -> WrappedMaterial {
+    WrappedMaterial { epoch: Epoch(1), blob: [WRAPPED_PREFIX, &number.to_be_bytes()].concat() }
+}
+
+/// Returns the material that a cluster holds, and whether each is usable.
+fn holdings(replica: &Replica) -> BTreeMap<u64, bool> {
+    let mut all = BTreeMap::new();
+    for key in KEYS.map(|name| replica.key(name)) {
+        for stored in view::versions(&replica.records, key.id, None, 99).unwrap() {
+            let Some(wrapped) = stored.wrapped else { continue };
+            let number = u64::from_be_bytes(*wrapped.blob.last_chunk().unwrap());
+            // A key that awaits the import of its primary version says nothing about this version.
+            let is_key_usable = matches!(key.state, KeyState::Enabled | KeyState::PendingImport);
+            all.insert(number, is_key_usable && stored.state == KeyState::Enabled);
+        }
+    }
+    all
+}
+
+/// Returns the material that a cluster holds as imported, or would accept again.
+fn importable(replica: &Replica) -> BTreeSet<u64> {
+    let versions = view::versions(&replica.records, replica.key("import").id, None, 99).unwrap();
+    let remaining = versions.iter().filter(|stored| stored.state.destroyed_at().is_none());
+    remaining.filter_map(|stored| stored.imported.as_ref().map(imported_number)).collect()
+}
+
+fn imported_number(imported: &ImportMetadata) -> u64 {
+    u64::from_be_bytes(*imported.fingerprint.first_chunk().unwrap())
+}
+
+fn lost(before: &Replica, after: &Replica) -> BTreeSet<u64> {
+    let kept = holdings(after);
+    holdings(before).into_keys().filter(|number| !kept.contains_key(number)).collect()
+}
+
+impl History {
+    fn new() -> Self {
+        let mut replica = audited();
+        replica.expect_ok(SwitchFormat { to: FORMAT_7 });
+        replica.expect_ok(BeginAccess { minting: Minting::Open });
+        replica.expect_ok(create("plain", |key| key.wrapped = material(1)));
+        let expiry = LifecyclePatch { expires_at: hours(100), ..NONE };
+        replica.expect_ok(with("expiry", expiry, |key| key.wrapped = material(2)));
+        replica.expect_ok(external("import"));
+        let live = ModelledCluster { replica, erased: BTreeSet::new() };
+        Self { backups: vec![live.clone()], live, lists: Vec::new(), counter: 1_000 }
+    }
+
+    /// Submits a change, which the key's state may well reject.
+    fn submit(&mut self, change: impl Into<Change>) {
+        drop(self.live.replica.submit(change));
+    }
+
+    fn run(&mut self, event: Event) {
+        self.counter += 1;
+        let before = self.live.replica.clone();
+        let now = before.now;
+        let schedule = |key, version: Option<u32>| {
+            step(
+                key,
+                version.map(Version),
+                LifecycleStep::ScheduleDestruction { at: now.plus(DAY) },
+            )
+        };
+        match event {
+            Event::Rotate(key) => {
+                let from = before.key(key).latest();
+                self.submit(RotateKey {
+                    target: target(key),
+                    from,
+                    wrapped: material(self.counter),
+                });
+            }
+            Event::Step(key, version, taken) => self.submit(step(key, version.map(Version), taken)),
+            Event::ScheduleDestruction(key, version) => self.submit(schedule(key, version)),
+            Event::Destroy(key, version) => {
+                self.submit(schedule(key, version));
+                wait(&mut self.live.replica, DAY);
+            }
+            Event::Import { version, expires } => {
+                self.import(Version(version), expires.then(|| now.plus(DAY)));
+            }
+            Event::DeleteMaterial => self.submit(DeleteMaterial { target: target("import") }),
+            Event::RemoveExpiries => {
+                self.submit(amend("expiry", LifecyclePatch { expires_at: Edit::Clear, ..NONE }));
+                self.submit(amend(
+                    "import",
+                    LifecyclePatch { material_expires_at: Edit::Clear, ..NONE },
+                ));
+            }
+            Event::Wait { days } => wait(&mut self.live.replica, Span::from_hours(24 * days)),
+            Event::Backup => self.backups.push(self.live.clone()),
+            Event::List { is_old_form } => self.write_list(is_old_form),
+            Event::Restore { backup, list, days_until_start } => {
+                let list = list
+                    .filter(|_| !self.lists.is_empty())
+                    .map(|list| list.index(self.lists.len()));
+                let backup = backup.get(&self.backups).clone();
+                return self.restore(&backup, list, Span::from_hours(24 * days_until_start));
+            }
+            Event::Recover => return self.restore(&self.live.clone(), None, Span(0)),
+        }
+        wait(&mut self.live.replica, MINUTE);
+        self.live.erased.extend(lost(&before, &self.live.replica));
+    }
+
+    /// Imports new material into an empty version, or its own material into one that had some.
+    fn import(&mut self, version: Version, expires_at: Option<Time>) {
+        let key = self.live.replica.key("import").id;
+        let stored = view::version(&self.live.replica.records, key, version).unwrap();
+        let earlier = stored.and_then(|stored| stored.imported);
+        let number = earlier.as_ref().map_or(self.counter, imported_number);
+        let fingerprint = number.to_be_bytes().repeat(4).try_into().unwrap();
+        self.submit(begin_import("import", self.counter));
+        self.submit(ImportMaterial {
+            target: target("import"),
+            import_key: KeyId(id(self.counter)),
+            version,
+            wrapped: material(number),
+            imported: ImportMetadata { fingerprint, expires_at },
+        });
+        if holdings(&self.live.replica).contains_key(&number) {
+            self.live.erased.remove(&number);
+        }
+    }
+
+    fn write_list(&mut self, is_old_form: bool) {
+        let ModelledCluster { replica, erased } = &self.live;
+        let tombstones = replica.tombstone_list();
+        let unusable = holdings(replica).into_iter().filter(|(_, is_usable)| !is_usable);
+        self.lists.push(ModelledList {
+            tombstones: if is_old_form { in_old_form(tombstones) } else { tombstones },
+            erased: erased.clone(),
+            revoked: unusable.map(|(number, _)| number).collect(),
+            is_old_form,
+        });
+    }
+
+    fn restore(&mut self, backup: &ModelledCluster, list: Option<usize>, until_start: Span) {
+        let list = list.map(|list| &self.lists[list]);
+        let mut replica = Replica { now: self.live.replica.now, ..backup.replica.clone() };
+        let plan = SuccessionPlan {
+            cluster: ClusterId(id(self.counter)),
+            tombstones: list.map(|list| list.tombstones.clone()),
+            ..plan(&replica)
+        };
+        replica.create_successor(&plan).unwrap();
+        wait(&mut replica, until_start);
+        let mut after_the_hold = replica.clone();
+        wait(&mut after_the_hold, Span(ERASURE_HOLD.0 - 1));
+
+        let erased = lost(&backup.replica, &after_the_hold);
+        let proven = list.map(|list| list.erased.clone()).unwrap_or_default();
+        assert!(
+            erased.is_subset(&proven),
+            "erased {erased:?}, but the list proves only {proven:?}"
+        );
+        let destroyed = &importable(&backup.replica) - &importable(&after_the_hold);
+        assert!(destroyed.is_subset(&proven), "{destroyed:?} can no longer be imported");
+        let inherited = holdings(&backup.replica);
+        for (number, _) in holdings(&replica).into_iter().filter(|(_, is_usable)| *is_usable) {
+            assert!(inherited[&number], "{number} was revoked in the backup");
+            let Some(list) = list else { continue };
+            assert!(!list.revoked.contains(&number), "{number} was revoked in the list");
+            // Older releases do not list deleted imports.
+            assert!(list.is_old_form || !list.erased.contains(&number), "{number} was erased");
+        }
+        wait(&mut replica, MINUTE);
+        self.live = ModelledCluster { replica, erased: &backup.erased | &erased };
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn a_restore_erases_only_what_was_erased_and_keeps_every_revocation(
+        events in prop::collection::vec(event(), 20..50),
+    ) {
+        let mut history = History::new();
+        for event in events {
+            history.run(event);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Tells the operator of a restore or recovery what the new cluster lacks, and what was in doubt.
+
+use model::{
+    CredentialHandling, DroppedRecords, FORMAT_7, KeyReference, Records, StateReadError,
+    SuccessionCause, SuccessionNote, SuccessionPlan, view,
+};
+
+/// Returns one line for each warning. `records` is the old cluster's state.
+pub(super) fn warnings(
+    records: &dyn Records,
+    plan: &SuccessionPlan,
+    notes: &[SuccessionNote],
+) -> Result<Vec<String>, StateReadError> {
+    let mut all = Vec::new();
+    if plan.cause == SuccessionCause::Restored && plan.tombstones.is_none() {
+        all.push(
+            "without --tombstones, keys that were compromised, destroyed or revoked after the backup \
+             return to their state in the backup"
+                .to_owned(),
+        );
+        all.push(describe(&SuccessionNote::AccessNotCovered, plan));
+    }
+    all.extend(notes.iter().map(|note| describe(note, plan)));
+    all.push(if plan.format >= FORMAT_7 {
+        "pending destructions and expiries erase nothing until seven days after the cluster first \
+         serves, because they may have been cancelled: review them with `strongroom doctor`"
+            .to_owned()
+    } else {
+        "pending destructions and expiries are postponed to seven days from now. With a `format_max` \
+         below 7, those days count even if the server is not running, and `doctor` does not list them"
+            .to_owned()
+    });
+    let members = view::present_members(records)?;
+    for member in members.iter().filter(|member| member.is_arbiter() || member.is_standby()) {
+        if member.name != plan.member.name {
+            let role = if member.is_arbiter() { "arbiter" } else { "standby" };
+            all.push(format!(
+                "the {role} {} is no longer a member: join it again with an empty data directory, or \
+                 the cluster may not survive the loss of a site",
+                member.name
+            ));
+        }
+    }
+    Ok(all)
+}
+
+fn describe(note: &SuccessionNote, plan: &SuccessionPlan) -> String {
+    match note {
+        SuccessionNote::ListNotNewer => {
+            "the tombstone list is older than the backup, or from another cluster: it can only add \
+             restrictions, not lift them"
+                .into()
+        }
+        SuccessionNote::AccessNotCovered => {
+            let resumable = match plan.credentials {
+                CredentialHandling::Suspended { .. } => {
+                    "credentials that were revoked after the backup can be resumed, and "
+                }
+                CredentialHandling::Kept | CredentialHandling::Dropped { .. } => "",
+            };
+            format!(
+                "no tombstone list has the revocations of access since the backup, so {resumable}role \
+                 bindings, policies, certificate profiles and recovery kits are as in the backup"
+            )
+        }
+        SuccessionNote::RulesNotCovered => {
+            "the tombstone list is from a release before 0.5, so policies, certificate profiles, \
+             machines, frozen namespaces and recovery kits are as in the backup"
+                .into()
+        }
+        SuccessionNote::ErasureUnproven { key, erased, stays_scheduled } => {
+            let erased: Vec<_> = erased.iter().map(ToString::to_string).collect();
+            format!(
+                "{} {}: the tombstone list does not prove that all of this material was erased{}",
+                name(key),
+                if *stays_scheduled { "stays scheduled for destruction" } else { "is disabled" },
+                if erased.is_empty() { String::new() } else { format!(". Only these versions are erased: {}", erased.join(", ")) }
+            )
+        }
+        SuccessionNote::DestructionCancelled(key) => format!(
+            "{} is disabled: the tombstone list shows that its destruction was cancelled. Enable it if you need it",
+            name(key)
+        ),
+        SuccessionNote::NoKitLeft => {
+            "the cluster has no recovery kit now: run `strongroom recovery-kit create` before the next backup".into()
+        }
+        SuccessionNote::DestructionNotScheduled(key) => format!(
+            "{} is disabled, but not scheduled for destruction: the destruction in the tombstone list \
+             may have been cancelled. Destroy or enable it",
+            name(key)
+        ),
+        SuccessionNote::OtherVersion(key) => format!(
+            "{} is unchanged: the tombstone list is about another version with the same number",
+            name(key)
+        ),
+        SuccessionNote::RevocationRepeated(action) => {
+            format!("the tombstone list lacks some access that the backup has, so the restore {action}")
+        }
+        SuccessionNote::ForbidKept(policy) => format!(
+            "the policy {policy} was deleted or changed after the backup, but is kept because its text \
+             contains `forbid`: review it"
+        ),
+        SuccessionNote::RulesDiffer(kinds) => format!(
+            "the backup and the tombstone list differ in these, and the changes are not restored: {}",
+            kinds.iter().map(|kind| kind.replace('_', " ")).collect::<Vec<_>>().join(", ")
+        ),
+        SuccessionNote::Dropped(DroppedRecords::AccessKeys, count) => {
+            format!("dropped AWS access keys: {count}. Create new ones")
+        }
+        SuccessionNote::Dropped(DroppedRecords::AcmeBindings, count) => format!(
+            "dropped ACME bindings and their accounts: {count}. Their clients cannot renew \
+             certificates until they register with a new binding"
+        ),
+        SuccessionNote::Dropped(DroppedRecords::ApprovalRequests, count) => {
+            format!("dropped requests for approval: {count}. Repeat those that were pending")
+        }
+        SuccessionNote::Dropped(DroppedRecords::PreferredZone, _) => {
+            "the preferred zone is no longer set: set it again when the other nodes have joined"
+                .into()
+        }
+    }
+}
+
+fn name(KeyReference { namespace, name, version }: &KeyReference) -> String {
+    match version {
+        Some(version) => format!("version {version} of the key {namespace}/{name}"),
+        None => format!("the key {namespace}/{name}"),
+    }
+}
