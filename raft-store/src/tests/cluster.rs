@@ -140,6 +140,24 @@ async fn isolated_leader_reports_unknown_outcome_and_fails_barriers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_isolated_leader_of_a_running_cluster_commits_nothing() {
+    let mut cluster = TestCluster::new(3);
+    let replicas = cluster.form().await;
+    // The injected bug `commit-without-quorum` spares the first 200 entries.
+    for number in 1..=200 {
+        replicas[0]
+            .propose(create_key(number), test_deadline())
+            .await
+            .expect("the proposal commits");
+    }
+    cluster.isolate(1);
+    let deadline = Instant::now() + Duration::from_secs(2);
+    let response = replicas[0].propose(create_key(201), deadline).await;
+    assert!(response.is_err(), "{response:?}");
+    assert!(!replicas[0].read(|view| has_key(view, 201)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_far_behind_is_sent_a_snapshot() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.snapshot_log_bytes = 8 << 10;
