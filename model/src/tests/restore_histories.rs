@@ -73,6 +73,10 @@ fn event() -> impl Strategy<Value = Event> {
 #[derive(Clone)]
 struct ModelledCluster {
     replica: Replica,
+    /// The number of the event that created this cluster.
+    founded_by: u64,
+    /// The number of the last event that this state includes.
+    event: u64,
     erased: BTreeSet<u64>,
 }
 
@@ -81,6 +85,8 @@ struct ModelledList {
     tombstones: Tombstones,
     erased: BTreeSet<u64>,
     revoked: BTreeSet<u64>,
+    /// The state in which the list was written.
+    source: ModelledCluster,
     is_old_form: bool,
 }
 
@@ -111,6 +117,11 @@ fn holdings(replica: &Replica) -> BTreeMap<u64, bool> {
     all
 }
 
+/// Returns the keys and versions whose destruction is scheduled.
+fn scheduled(replica: &Replica) -> BTreeSet<(KeyId, Option<Version>)> {
+    view::destructions_due(&replica.records, Time(u64::MAX), 99).unwrap().into_iter().collect()
+}
+
 /// Returns the material that a cluster holds as imported, or would accept again.
 fn importable(replica: &Replica) -> BTreeSet<u64> {
     let versions = view::versions(&replica.records, replica.key("import").id, None, 99).unwrap();
@@ -136,7 +147,7 @@ impl History {
         let expiry = LifecyclePatch { expires_at: hours(100), ..NONE };
         replica.expect_ok(with("expiry", expiry, |key| key.wrapped = material(2)));
         replica.expect_ok(external("import"));
-        let live = ModelledCluster { replica, erased: BTreeSet::new() };
+        let live = ModelledCluster { replica, founded_by: 0, event: 0, erased: BTreeSet::new() };
         Self { backups: vec![live.clone()], live, lists: Vec::new(), counter: 1_000 }
     }
 
@@ -147,6 +158,7 @@ impl History {
 
     fn run(&mut self, event: Event) {
         self.counter += 1;
+        self.live.event = self.counter;
         let before = self.live.replica.clone();
         let now = before.now;
         let schedule = |key, version: Option<u32>| {
@@ -219,13 +231,14 @@ impl History {
     }
 
     fn write_list(&mut self, is_old_form: bool) {
-        let ModelledCluster { replica, erased } = &self.live;
+        let ModelledCluster { replica, erased, .. } = &self.live;
         let tombstones = replica.tombstone_list();
         let unusable = holdings(replica).into_iter().filter(|(_, is_usable)| !is_usable);
         self.lists.push(ModelledList {
             tombstones: if is_old_form { in_old_form(tombstones) } else { tombstones },
             erased: erased.clone(),
             revoked: unusable.map(|(number, _)| number).collect(),
+            source: self.live.clone(),
             is_old_form,
         });
     }
@@ -239,6 +252,14 @@ impl History {
             ..plan(&replica)
         };
         replica.create_successor(&plan).unwrap();
+        let is_later = list.is_some_and(|list| {
+            list.source.founded_by == backup.founded_by && list.source.event > backup.event
+        });
+        let added = &scheduled(&replica) - &scheduled(&backup.replica);
+        assert!(
+            is_later || added.is_empty(),
+            "scheduled {added:?} without a later list of the same cluster"
+        );
         wait(&mut replica, until_start);
         let mut after_the_hold = replica.clone();
         wait(&mut after_the_hold, Span(ERASURE_HOLD.0 - 1));
@@ -260,7 +281,9 @@ impl History {
             assert!(list.is_old_form || !list.erased.contains(&number), "{number} was erased");
         }
         wait(&mut replica, MINUTE);
-        self.live = ModelledCluster { replica, erased: &backup.erased | &erased };
+        let event = self.counter;
+        self.live =
+            ModelledCluster { replica, founded_by: event, event, erased: &backup.erased | &erased };
     }
 }
 
