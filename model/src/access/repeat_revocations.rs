@@ -13,8 +13,8 @@ use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Record, StateReadError, tables};
 use crate::succession::SuccessionPoint;
 use crate::{
-    AcmeBinding, CertificateProfile, DropKit, FreezeNamespace, Kit, NamespaceRecord, Policy,
-    SuccessionNote, view,
+    AcmeBinding, CertificateProfile, DeletePolicy, DropKit, FreezeNamespace, Kit, NamespaceRecord,
+    Policy, SuccessionNote, view,
 };
 
 impl ApplyContext<'_> {
@@ -83,6 +83,8 @@ impl ApplyContext<'_> {
             }
             Ok(())
         })?;
+        // Each policy of an AWS key policy has produced the same note.
+        notes.dedup();
         if had_kit && view::kits(&self.draft)?.is_empty() {
             notes.push(SuccessionNote::NoKitLeft);
         }
@@ -121,11 +123,17 @@ impl ApplyContext<'_> {
             tables::POLICY => {
                 let (scope, id) = crate::policies::parse_policy_record(key)?;
                 let policy: Policy = parse(key, value)?;
+                // An AWS key policy is enforced as a whole, and also denies what it does not allow.
+                if self.is_from_document(&scope, &id)? {
+                    return Ok(Some(SuccessionNote::KeyPolicyKept(scope)));
+                }
                 if may_forbid(&policy.text) {
                     return Ok(Some(SuccessionNote::ForbidKept(format!("{id} on {scope}"))));
                 }
-                self.withdraw_policy(&scope, &id)?;
-                format!("deleted the policy {id} on {scope}, whose text was {:?}", policy.text)
+                let text =
+                    format!("deleted the policy {id} on {scope}, whose text was {:?}", policy.text);
+                self.change_policies(&DeletePolicy { scope, id, expected: None }.into())?;
+                text
             }
             tables::MACHINE => {
                 let Machine { namespace, name, .. } = parse(key, value)?;

@@ -70,8 +70,8 @@ pub fn erasure_hold(records: &dyn Records) -> Result<Option<ErasureHold>, StateR
     read(records, &hold_record())
 }
 
-/// Lists the inherited destructions and expiries while a hold lasts, the earliest first. It examines
-/// the first `limit` entries of each queue.
+/// Lists the inherited destructions and expiries while a hold lasts, those of whole keys first. It
+/// examines the first `limit` entries of each queue.
 pub fn pending_erasures(
     records: &dyn Records,
     limit: usize,
@@ -103,7 +103,8 @@ pub fn pending_erasures(
             }
         }
     }
-    all.sort_by_key(|pending| pending.at);
+    // A version cannot be changed until the destruction of its key is cancelled.
+    all.sort_by_key(|pending| (pending.version.is_some(), pending.at));
     Ok(all)
 }
 

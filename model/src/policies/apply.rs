@@ -53,14 +53,6 @@ impl ApplyContext<'_> {
         Ok(Receipt::Done)
     }
 
-    /// Deletes one policy during a restore. Unlike `DeletePolicy`, this leaves the rest of a key's AWS
-    /// policy in force, because that may deny something.
-    pub(crate) fn withdraw_policy(&mut self, scope: &Scope, id: &Name) -> Result<(), ApplyError> {
-        self.take_policy(scope, id)?;
-        self.count(scope, QuotaResource::Policies, -1)?;
-        self.bump_rules(scope)
-    }
-
     /// Removes a policy if it exists, and returns its revision.
     fn take_policy(&mut self, scope: &Scope, id: &Name) -> Result<Option<Revision>, ApplyError> {
         let Some(before) = view::policy(&self.draft, scope, id)? else { return Ok(None) };

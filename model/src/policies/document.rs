@@ -86,7 +86,7 @@ pub fn next_key_with_document(
 
 impl ApplyContext<'_> {
     /// Whether a policy with this id would belong to a key's document.
-    pub(super) fn is_from_document(&self, scope: &Scope, id: &Name) -> Result<bool, ApplyError> {
+    pub(crate) fn is_from_document(&self, scope: &Scope, id: &Name) -> Result<bool, ApplyError> {
         let (Scope::Key(namespace, name), true) = (scope, id.starts_with(POLICY_PREFIX)) else {
             return Ok(false);
         };

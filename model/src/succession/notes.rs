@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{KeyName, Namespace, Version};
+use model_types::{KeyName, Namespace, Scope, Version};
 
 use crate::keys::Key;
 use crate::machine::{Changes, tables};
@@ -36,6 +36,8 @@ pub enum SuccessionNote {
     RevocationRepeated(String),
     /// The list shows that this policy had been deleted or changed. It stays, because it forbids.
     ForbidKept(String),
+    /// The list shows that the AWS policy of this key had been deleted or changed. It stays in force.
+    KeyPolicyKept(Scope),
     /// The list shows that these kinds of rule differed, but does not contain the rules.
     RulesDiffer(BTreeSet<String>),
     /// The list has dropped the last recovery kit that the state had.

@@ -175,6 +175,29 @@ fn a_comment_does_not_keep_a_deleted_policy() {
 }
 
 #[test]
+fn a_changed_aws_key_policy_is_kept_whole_and_reported() {
+    let put_document = |principals: &[&str]| {
+        let translate = |(position, principal): (usize, &&str)| PutPolicy {
+            scope: on_key(),
+            id: PolicyDocument::policy_id(position),
+            text: format!("permit (principal == {principal}, action, resource);"),
+            ..forbid("unused")
+        };
+        let policies = principals.iter().enumerate().map(translate).collect();
+        let document = PolicyDocument { text: principals.concat(), policies, is_policy_only: true };
+        PutPolicyDocument { scope: on_key(), id: PolicyDocument::policy_id(0), document }
+    };
+    let mut backup = with_rules();
+    backup.expect_ok(put_document(&["A", "B"]));
+    let mut live = backup.clone();
+    live.expect_ok(put_document(&["C"]));
+    let (actual, notes) = restore(&backup, Some(live.tombstone_list()), dropped());
+    assert_eq!(access(&actual), access(&restore(&backup, None, dropped()).0));
+    let differing = SuccessionNote::RulesDiffer(["policies".into()].into());
+    assert_eq!(notes[..2], [SuccessionNote::KeyPolicyKept(on_key()), differing]);
+}
+
+#[test]
 fn a_narrowed_profile_loses_its_requesters() {
     let backup = with_rules();
     let mut live = backup.clone();

@@ -424,7 +424,8 @@ impl SuccessorReport {
                 )),
                 None => print_stderr(format_args!(
                     "tokens, sessions, machines' secrets, client certificates, grants, issuers and \
-                     ACME accounts are dropped; policies, machines and the bindings of external identities are kept"
+                     ACME accounts are dropped; policies, machines and the bindings of external \
+                     identities are kept"
                 )),
             }
             print_stderr(format_args!(

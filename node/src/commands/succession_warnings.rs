@@ -100,6 +100,10 @@ fn describe(note: &SuccessionNote, plan: &SuccessionPlan) -> String {
             "the policy {policy} was deleted or changed after the backup, but is kept because its text \
              contains `forbid`: review it"
         ),
+        SuccessionNote::KeyPolicyKept(key) => format!(
+            "the AWS policy of {key} was deleted or changed after the backup, and the old one is in force \
+             again: replace it before you readmit applications"
+        ),
         SuccessionNote::RulesDiffer(kinds) => format!(
             "the backup and the tombstone list differ in these, and the changes are not restored: {}",
             kinds.iter().map(|kind| kind.replace('_', " ")).collect::<Vec<_>>().join(", ")

@@ -103,20 +103,16 @@ pub(super) fn cancel_erasure(
     let target = version
         .map_or_else(|| format!("-- {name}"), |version| format!("--version {version} -- {name}"));
     let enable = format!("enable {target}");
-    let keep_material = format!("update --material-expires-at none -- {name}");
     let steps = match cause {
         ErasureCause::Destruction => vec![format!("cancel-destruction {target}"), enable],
         ErasureCause::KeyExpiry => vec![format!("update --expires-at none {target}")],
         ErasureCause::MaterialExpiry if *version == Some(key.primary) => {
-            vec![keep_material, enable]
+            vec![format!("update --material-expires-at none -- {name}"), enable]
         }
-        // Only the primary version's expiry can be changed.
-        ErasureCause::MaterialExpiry => vec![
-            enable,
-            format!("primary {target}"),
-            keep_material,
-            format!("primary --version {} -- {name}", key.primary),
-        ],
+        // Only the primary version's expiry can be removed. With protection, an expiry only disables.
+        ErasureCause::MaterialExpiry => {
+            vec![format!("update --deletion-protection true -- {name}"), enable]
+        }
     };
     let command = |step: &String| in_namespace(&key.namespace, &format!("key {step}"));
     steps.iter().map(command).collect::<Vec<_>>().join(" &&\n")
