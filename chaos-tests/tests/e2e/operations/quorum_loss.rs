@@ -96,8 +96,9 @@ async fn a_survivor_makes_a_new_cluster() {
         let old = cluster.direct(node).cluster().await.expect("it is the old cluster");
         assert_eq!(old.cluster_id, before.cluster_id);
     }
+    let addresses = [survivor, other].map(|node| &*cluster.nodes[node].address).join(",");
     for (command, code) in [("status", 0), ("status --check", 2), ("doctor", 1)] {
-        let printed = run_cli(&cluster, command, code);
+        let printed = run_cli(&cluster, &format!("{command} --addr {addresses}"), code);
         let is_reported =
             [&before, &healthy].iter().all(|status| printed.contains(&status.cluster_id));
         assert!(printed.contains("2 different clusters") && is_reported, "{printed}");
