@@ -18,7 +18,8 @@ use crate::{
 };
 
 impl ApplyContext<'_> {
-    /// Repeats the revocations that the list names. This is right whatever the list's age.
+    /// Revokes the principals, JWTs and certificates that a tombstone list names. This only removes
+    /// access, so it is safe even if the list is older than the backup.
     pub(crate) fn repeat_listed_revocations(
         &mut self,
         tombstones: &AccessTombstones,

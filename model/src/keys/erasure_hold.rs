@@ -133,7 +133,8 @@ fn is_rescheduled(
 }
 
 impl KeyState {
-    /// Moves a scheduled destruction to `earliest`, unless it is later. Other states stay.
+    /// Postpones a destruction that is scheduled before `earliest` to that time. Returns any other
+    /// state unchanged.
     pub(super) fn destroyed_no_earlier_than(self, earliest: Time) -> Self {
         self.destroy_at().map_or(self, |at| Self::DestructionScheduled { at: at.max(earliest) })
     }

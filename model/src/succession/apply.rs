@@ -20,7 +20,7 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Changes, Receipt, Records, Reject, tables};
 use crate::members::Member;
 
-/// The result of [`create_successor`].
+/// The writes that create a restored or recovered cluster, and the notes for its operator.
 #[derive(Debug)]
 pub struct Successor {
     pub changes: Changes,

@@ -1,4 +1,5 @@
-//! What a restore or recovery must tell its operator.
+//! What a restore or recovery must tell its operator. "The list" is the tombstone list that was given
+//! to the restore, and "the state" is the content of the backup.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,8 @@ use crate::machine::{Changes, tables};
 /// Something that a restore or recovery did or could not do, and that its operator may not expect.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum SuccessionNote {
-    /// The list is not known to be newer than the state, so it could only add restrictions.
+    /// The tombstone list is older than the backup, or from another cluster. The restore added its
+    /// restrictions, but cancelled no destruction.
     ListNotNewer,
     /// The list has no complete record of credentials that is newer than the state.
     AccessNotCovered,
@@ -68,7 +70,7 @@ impl KeyReference {
     }
 }
 
-/// Counts the records that the writes of a restore or recovery delete.
+/// Returns a note for each kind of [`DroppedRecords`] that `changes` deletes, with their number.
 pub(super) fn dropped(changes: &Changes) -> impl Iterator<Item = SuccessionNote> + '_ {
     let kinds = [
         (DroppedRecords::AccessKeys, tables::ACCESS_KEY),

@@ -37,7 +37,7 @@ use crate::status::poller::BROADCAST_TIMEOUT;
 
 /// The most groups of expiring credentials that get a finding of their own.
 const NAMED_GROUPS_MAX: usize = 20;
-/// The most pending erasures that get a finding of their own.
+/// The maximum number of pending erasures that are reported individually. The rest are only counted.
 const NAMED_ERASURES_MAX: usize = 100;
 /// How many destructions and expiries of each kind are examined.
 const ERASURE_CANDIDATES_MAX: usize = 2_000;
