@@ -1,4 +1,4 @@
-//! Verifies AWS Signature Version 4, and turns key material into the secret of an access key.
+//! Computes AWS Signature Version 4, and turns key material into the secret of an access key.
 
 use aws_lc_rs::hmac;
 use base64::Engine;
@@ -22,11 +22,19 @@ pub fn secret_access_key(key: &Key, kind: AccessKeyKind) -> Zeroizing<String> {
 /// Checks in constant time that `signature` is that of `string_to_sign`.
 #[must_use]
 pub fn verify(secret: &str, scope: [&str; 4], string_to_sign: &str, signature: &[u8]) -> bool {
+    hmac::verify(&signing_key(secret, scope), string_to_sign.as_bytes(), signature).is_ok()
+}
+
+/// Returns the signature of `string_to_sign`.
+pub fn sign(secret: &str, scope: [&str; 4], string_to_sign: &str) -> Vec<u8> {
+    hmac::sign(&signing_key(secret, scope), string_to_sign.as_bytes()).as_ref().to_vec()
+}
+
+fn signing_key(secret: &str, scope: [&str; 4]) -> hmac::Key {
     let first =
         hmac::Key::new(hmac::HMAC_SHA256, Zeroizing::new(["AWS4", secret].concat()).as_bytes());
     let derive = |key, part: &str| {
         hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref())
     };
-    hmac::verify(&scope.into_iter().fold(first, derive), string_to_sign.as_bytes(), signature)
-        .is_ok()
+    scope.into_iter().fold(first, derive)
 }

@@ -21,7 +21,7 @@ pub enum DestinationError {
     #[error("leads to a link-local address, where clouds keep credentials")]
     LinkLocal,
     #[error(
-        "needs authorities to trust: certificates in PEM as `ca` (of an issuer: `ca_pem`), or a list of the node's system"
+        "needs authorities to trust: certificates in PEM as `ca` (of an issuer: `ca_pem`; of a bucket: `ca_file` or AWS_CA_BUNDLE), or a list of the node's system"
     )]
     NoTrustedCa,
     #[error(
@@ -31,6 +31,16 @@ pub enum DestinationError {
     OutsideDirectory,
     #[error("must name a regular file, and must not go through a link")]
     NotRegularFile,
+    #[error("must be the name of a region, such as eu-west-1")]
+    Region,
+    #[error(
+        "must be a name of 1 to 255 letters, digits, `-`, `_` or `.`, starting with a letter or digit"
+    )]
+    BucketName,
+    #[error(
+        "must be a path of at most 512 bytes, without `//`, backslashes, control characters, or a folder called `.` or `..`"
+    )]
+    Prefix,
 }
 
 /// Why an outbound request or a write to a file sink failed.

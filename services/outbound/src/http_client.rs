@@ -19,7 +19,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// An HTTP or HTTPS URL that the node's configuration allows it to connect to.
 #[derive(Clone, Debug)]
 pub struct Url {
-    remote: RemoteEndpoint,
+    pub(crate) remote: RemoteEndpoint,
     authority: String,
     pub(crate) path: String,
     /// The query string including the leading `?`, or empty.

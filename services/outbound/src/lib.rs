@@ -1,19 +1,24 @@
-//! Outbound traffic: audit records to sinks, checkpoints to witnesses, requests to issuers, and
-//! spans to a trace collector.
+//! Outbound traffic: audit records to sinks, checkpoints to witnesses, requests to issuers,
+//! spans to a trace collector, and backups to a bucket.
 //!
-//! API callers choose the destinations, so the node's configuration restricts them with [`AllowedHosts`]
+//! API callers choose most destinations, so the node's configuration restricts them with [`AllowedHosts`]
 //! and [`SinkDirectory`]. Every attempt has a timeout. Errors never include the remote response, except
-//! for the start of a sink's reason for rejecting a batch.
+//! for the start of a sink's reason for rejecting a batch, and of the error message of S3 or STS.
 //!
-//! This crate has no access to the replicated state. Only the span exporter retries a failed request;
-//! the other clients leave that to their callers.
+//! This crate has no access to the replicated state. Only the span exporter and [`Bucket`] retry a
+//! failed request; the other clients leave that to their callers.
 
 #![forbid(unsafe_code)]
 
+mod aws;
 mod batch;
+mod bucket;
+mod endpoint;
 mod error;
 mod file;
+pub mod fuzz;
 mod http_client;
+mod http_pool;
 mod json;
 mod metrics;
 mod otlp;
@@ -28,7 +33,17 @@ mod tls;
 mod traces;
 mod witness;
 
+pub use aws::Region;
+pub use aws::credentials::{Credentials, CredentialsError, CredentialsSource};
+pub use aws::credentials_file::CredentialsFileError;
+pub use aws::error::{Rejection, RequestError};
+pub use aws::web_identity::WebIdentity;
 pub use batch::{SinkBatch, SinkRecord};
+pub use bucket::Bucket;
+pub use bucket::config::{BucketConfig, BucketName, Prefix};
+pub use bucket::error::BucketError;
+pub use bucket::listing::Listing;
+pub use endpoint::Endpoint;
 pub use error::{DestinationError, SendError};
 pub use file::LogFile;
 pub use http_client::Url;

@@ -44,6 +44,12 @@ impl NoProxy {
         network.or_else(|| model_types::host::canonical(domain).ok().map(Self::Domain))
     }
 
+    /// The hosts that must always bypass a proxy. Secrets may be sent to loopback without TLS, so
+    /// that traffic must not leave the machine.
+    pub fn loopback() -> impl Iterator<Item = Self> {
+        ["localhost", "127.0.0.0/8", "::1"].into_iter().filter_map(Self::parse)
+    }
+
     fn matches(&self, host: &str) -> bool {
         match self {
             Self::Domain(domain) => {

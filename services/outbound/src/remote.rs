@@ -112,7 +112,7 @@ impl RemoteEndpoint {
             .unwrap_or(Err(SendError::Timeout(time_limit)))
     }
 
-    async fn connect(&self) -> Result<Box<dyn Stream>, SendError> {
+    pub(crate) async fn connect(&self) -> Result<Box<dyn Stream>, SendError> {
         let stream = match &self.proxy {
             Some(proxy) => proxy.tunnel(&self.host, self.port).await?,
             None => self.dial().await?,
