@@ -427,6 +427,7 @@ impl From<Error> for Problem {
             Error::IssuerUnavailable => Self::with_detail(Code::IssuerUnavailable, error.to_string()),
             Error::AuditDegraded(reason) => Self::with_detail(Code::AuditDegraded, reason),
             Error::LimitReached | Error::BoundReached => Self::with_detail(Code::LimitReached, error.to_string()),
+            Error::NotBackedUp => Self::with_detail(Code::NotBackedUp, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),

@@ -114,7 +114,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(get("/v1/cluster/settings", Action::ShowSettings, "Show the settings of the cluster")
             .returns::<wire::Settings>(), settings::show)
         .on(patch("/v1/cluster/settings", Action::UpdateSettings, "Change the settings of the cluster")
-            .takes::<wire::SettingsRequest<wire::SettingsPatch>>()
+            .takes::<wire::SettingsBody<wire::SettingsPatch>>()
             .returns::<wire::Settings>(), settings::update)
         .on(get("/v1/cluster/recovery-kits", Action::ListRecoveryKits, "List the recovery kits and the KEK epochs that each can recover")
             .returns::<wire::RecoveryKits>(), kits::list)

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use model_types::{Effect, Scope, Time};
 
-use crate::{Change, Key, Principal, ReadSetEntry, Records, Reject, StateReadError};
+use crate::{
+    Change, ClusterChange, Key, Principal, ReadSetEntry, Records, Reject, StateReadError, view,
+};
 
 /// What a change would do to the current state.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +39,11 @@ impl Change {
             Self::Key(change) => return keys::effects(records, change, by, now),
             Self::Access(change) => access::effects(records, change)?,
             Self::Namespace(change) => access::namespace_effects(change),
+            Self::Cluster(ClusterChange::PatchBackupBeforeUse(patch))
+                if !patch.is_on && view::backup_before_use(records)? =>
+            {
+                BTreeSet::from([(Scope::Cluster, Effect::RemoveSafeguard)])
+            }
             // These changes have no effects besides those of their permissions.
             Self::Policy(_)
             | Self::Issuer(_)

@@ -108,6 +108,12 @@ pub enum Error {
     SelfApproval,
     #[error("the request has expired: make it again")]
     ApprovalExpired,
+    /// The request needs key material that waits for a backup. Only state format 7 has such material.
+    #[error(
+        "the key material is not backed up yet, and `backup_before_use` is on: try again, or check \
+         the backup with `strongroom status`"
+    )]
+    NotBackedUp,
 }
 
 impl From<model::StateReadError> for Error {
@@ -161,6 +167,7 @@ impl From<Reject> for Error {
             Reject::UnsupportedForKey(message) => Self::UnsupportedForKey(message),
             Reject::Superseded(_) => Self::Superseded,
             Reject::QuotaExceeded(message) => Self::QuotaExceeded(message.into()),
+            Reject::NotBackedUp => Self::NotBackedUp,
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
@@ -198,6 +205,7 @@ impl Error {
             | Self::AboveCeiling(_)
             | Self::ForbiddenBySetting(_) => "forbidden",
             Self::Frozen => "frozen",
+            Self::NotBackedUp => "not_backed_up",
             Self::ApprovalRequired(_) => "approval_required",
             Self::SelfApproval => "self_approval",
             Self::ApprovalExpired => "approval_expired",

@@ -1,6 +1,7 @@
 //! The handles through which services read state, authorize requests and commit changes. Each
 //! handle exposes one capability, and a service gets only those that it needs.
 
+mod backup_wait;
 pub(crate) mod follower_records;
 pub(crate) mod local;
 pub(crate) mod operations;
@@ -47,6 +48,7 @@ impl Pipeline {
             local: local.clone(),
             committer: Arc::clone(&committer),
             first_token: Arc::default(),
+            new_material: Arc::default(),
         };
         let requests = CallerRequests {
             local: local.clone(),

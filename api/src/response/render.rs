@@ -17,6 +17,7 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         aliases,
         tags,
         warnings,
+        backed_up,
     } = details;
     let life = &key.lifecycle;
     let length = |span: model_types::Span| wire::Span(span.0);
@@ -77,6 +78,7 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         aliases,
         tags,
         warnings,
+        backed_up,
     }
 }
 
@@ -92,7 +94,7 @@ pub(crate) fn remains(remains: &model::ResidualCopies) -> wire::Remains {
 }
 
 pub(crate) fn version(
-    VersionDetails { version, usage: counters, exposed_at, .. }: &VersionDetails,
+    VersionDetails { version, usage: counters, exposed_at, backed_up, .. }: &VersionDetails,
 ) -> wire::Version {
     wire::Version {
         version: version.version.0,
@@ -101,6 +103,7 @@ pub(crate) fn version(
         destroy_at: version.state.destroy_at().map(time),
         destroyed_at: version.state.destroyed_at().map(time),
         exposed_at: exposed_at.map(time),
+        backed_up: *backed_up,
         material_expires_at: version.material_expires_at().map(time),
         compromised: compromise(&version.phase),
         usage: usage(*counters),

@@ -221,6 +221,7 @@ mod tests {
             (Code::ShuttingDown, true),
             (Code::HsmUnavailable, false),
             (Code::StorageFull, false),
+            (Code::NotBackedUp, false),
             (Code::NotFound, false),
         ] {
             let reply = Reply::problem(&wire::Problem::new(code), None);

@@ -38,8 +38,8 @@ pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
 pub use audit::sink::*;
 pub use audit::witness::*;
 pub use cluster::backup::{
-    BackupStatus, MakeBackup, Tombstone, TombstoneList, TombstoneMaterial, TombstoneState,
-    Tombstones,
+    BackupStatus, ContinuousBackup, ForeignBackups, MakeBackup, Tombstone, TombstoneList,
+    TombstoneMaterial, TombstoneState, Tombstones,
 };
 pub use cluster::bootstrap::{Installation, InstallationGrant};
 pub use cluster::ca::{ClusterCa, RotateCa};
@@ -58,9 +58,9 @@ pub use cluster::recovery_kit::{
     Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits,
 };
 pub use cluster::settings::{
-    AllSettingsPatch, AwsSettings, KmipSettings, KmipSettingsPatch, MoreSettings,
-    PlaintextExportPatch, PreferredZonePatch, ServeOnPatch, Settings, SettingsPatch,
-    SettingsRequest,
+    AllSettingsPatch, AwsSettings, BackupBeforeUsePatch, KmipSettings, KmipSettingsPatch,
+    MoreSettings, PlaintextExportPatch, PreferredZonePatch, ServeOnPatch, Settings, SettingsBody,
+    SettingsPatch, SettingsRequest,
 };
 pub use cluster::succession::{Succession, SuccessionCause};
 pub use cluster::{

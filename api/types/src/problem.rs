@@ -114,6 +114,7 @@ words! {
         IssuerUnavailable = "issuer_unavailable",
         SelfApproval = "self_approval",
         ApprovalExpired = "approval_expired",
+        NotBackedUp = "not_backed_up",
         ..Unknown
     }
 }
@@ -164,6 +165,7 @@ impl Code {
             Self::HsmUnavailable => (503, "The leader has no healthy HSM slot"),
             Self::StorageFull => (503, "The storage is full"),
             Self::IssuerUnavailable => (503, "The issuer cannot check the credential"),
+            Self::NotBackedUp => (503, "The key material is not backed up yet"),
             Self::AuditDegraded => (503, "The audit log cannot be written"),
             Self::ShuttingDown => (503, "The node is shutting down"),
             Self::OutcomeUnknown => (504, "The outcome is unknown: repeat the request with the same Idempotency-Key"),

@@ -1,10 +1,43 @@
 //! Runs the tests in `chaos-tests/guards`, which look for ways around a guard in all protocols.
 
-use crate::e2e::support::pytest::pytest;
+use std::fs;
+
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::output_text;
+
+use crate::e2e::support::pytest::{pytest, pytest_on};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_known_route_bypasses_a_guard() {
     pytest("guards", "test_cases.py", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_before_use_holds_in_every_protocol() {
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
+    let home = cluster.ca.parent().unwrap().to_owned();
+    let cli = async |line: &str| {
+        let mut command = cluster.cli_command(&line.split(' ').collect::<Vec<_>>());
+        command.current_dir(&home).output().await.unwrap()
+    };
+    let rejected = output_text(&cli("cluster settings --backup-before-use true").await);
+    assert!(rejected.contains("[backup]"), "{rejected}");
+    let recipient = String::from_utf8(cli("backup keygen --out identity").await.stdout).unwrap();
+    let folder = home.join("shared-backups");
+    fs::create_dir(&folder).unwrap();
+    let section = format!(
+        "\n[backup]\ninterval = '1h'\nfolder = '{}'\nrecipients = ['{}']\n",
+        folder.display(),
+        recipient.trim()
+    );
+    for node in 0..cluster.nodes.len() {
+        let config = &cluster.nodes[node].config;
+        fs::write(config, fs::read_to_string(config).unwrap() + &section).unwrap();
+        cluster.kill(node);
+        cluster.restart(node).await;
+    }
+    pytest_on(&cluster, "STRONGROOM_PROTOCOL_PYTHON", "guards", "test_backup_before_use.py");
 }
 
 mod sequences {

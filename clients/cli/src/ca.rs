@@ -112,6 +112,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         }
         Command::Certificate { ca, chain, store: None } => {
             let found = client.certificate_authority(&ca).await?;
+            crate::key::show::explain_late_backup(found.backed_up);
             let pem = if chain { &found.chain } else { &found.certificate }.clone();
             let missing = || CliError::Rejected(format!("the CA {ca} has no certificate yet"));
             let pem = pem.ok_or_else(missing)?;
@@ -138,6 +139,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
 }
 
 fn show_changed(ca: &CertificateAuthority, global: &GlobalOptions) -> Result<(), CliError> {
+    crate::key::show::explain_late_backup(ca.backed_up);
     if ca.external {
         let name = &ca.name;
         notice(format!(
@@ -156,6 +158,10 @@ fn page(ca: &CertificateAuthority) -> Page {
     let row = |key: &wire::CaVersion| {
         let role = if key.not_after.is_none() {
             "waits for its certificate"
+        } else if ca.backed_up == Some(false)
+            && (key.version > ca.version || ca.certificate.is_none())
+        {
+            "waits for a backup"
         } else if key.version == ca.version {
             "issues"
         } else {

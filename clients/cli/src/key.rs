@@ -11,7 +11,7 @@ mod jwks;
 mod lifecycle;
 mod list;
 mod public;
-mod show;
+pub(crate) mod show;
 mod target;
 mod transfer;
 mod update;

@@ -145,7 +145,8 @@ impl VaultMigration {
             let body =
                 MigrateKey { export, first_version, versions: sealed, finish, ..settings(backup) };
             if !self.dry_run {
-                target.client.migrate_key(name, &body).await?;
+                let key = target.client.migrate_key(name, &body).await?;
+                crate::key::show::explain_late_backup(key.backed_up);
             } else if first_version <= present + 1 {
                 // Later batches would depend on this one, so the cluster cannot check them.
                 target.client.try_migrate_key(name, &body).await?;

@@ -31,6 +31,7 @@ const CLUSTER_ACTIONS: &[&str] = &[
     "evict_session",
     "rename_key",
     "retire_version",
+    "promote_version",
     "destroy_key",
     "destroy_version",
     "expire_key",

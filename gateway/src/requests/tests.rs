@@ -99,6 +99,7 @@ fn unknown_fields_are_rejected_at_any_depth() {
     assert_rejects_unknown_fields(&UpdateSettings {
         patch: ClusterSettingsPatch {
             preferred_zone: None,
+            backup_before_use: None,
             audit: None,
             keys: Some(model::KeySettingsPatch::default()),
             settings: SettingsPatch::default(),

@@ -11,6 +11,7 @@ mod first_token;
 mod grants;
 mod init;
 mod issue;
+mod later_revocations;
 mod machines;
 mod names;
 mod principals;
@@ -31,6 +32,7 @@ pub use access_keys::{
 };
 pub use change::*;
 pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeGrant};
+pub use later_revocations::{LaterRevocation, later_revocations};
 pub use names::{NamedCredential, NamedCredentials};
 pub use state::*;
 pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};

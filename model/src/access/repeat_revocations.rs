@@ -13,8 +13,8 @@ use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Record, StateReadError, tables};
 use crate::succession::SuccessionPoint;
 use crate::{
-    AcmeBinding, CertificateProfile, DeletePolicy, DropKit, FreezeNamespace, Kit, NamespaceRecord,
-    Policy, SuccessionNote, view,
+    AcmeBinding, CertificateProfile, DeletePolicy, FreezeNamespace, Kit, NamespaceRecord, Policy,
+    SuccessionNote, view,
 };
 
 impl ApplyContext<'_> {
@@ -110,7 +110,7 @@ impl ApplyContext<'_> {
             tables::KIT => {
                 let statement: KitStatement = decode(&parse::<Kit>(key, value)?.statement)
                     .map_err(|_| tables::malformed(key))?;
-                self.change_kits(&DropKit { id: statement.id }.into())?;
+                self.drop_kit(statement.id)?;
                 format!("dropped the recovery kit {}", statement.name)
             }
             tables::NAMESPACE => {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The tables that have rules.
-pub(super) const RULE_TABLES: [u8; 18] = [
+pub(super) const RULE_TABLES: [u8; 19] = [
     tables::SETTINGS,
     tables::AUTHORITY,
     tables::KIT,
@@ -35,6 +35,7 @@ pub(super) const RULE_TABLES: [u8; 18] = [
     tables::APPROVAL_RULE,
     tables::CERTIFICATE_PROFILE,
     tables::ACME_BINDING,
+    tables::BACKUP_BEFORE_USE,
 ];
 
 /// Returns the fingerprints of a record from one of the [`RULE_TABLES`].
@@ -53,6 +54,7 @@ pub(super) fn of_record((key, value): &Record) -> Result<Vec<String>, StateReadE
         | tables::DEVELOPMENT
         | tables::AUDIT_SETTINGS
         | tables::KEY_SETTINGS
+        | tables::BACKUP_BEFORE_USE
         | tables::PROTOCOL_SETTINGS => fingerprint("settings", &(key, value)),
         tables::NAMESPACE => match parse::<NamespaceRecord>(key, value)?.state {
             NamespaceState::Active => fingerprint("namespaces", key),

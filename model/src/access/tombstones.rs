@@ -144,7 +144,7 @@ pub(super) fn fingerprint(
 }
 
 /// Reverses [`super::record_keys::account`].
-fn account_principal(suffix: &[u8]) -> Option<Principal> {
+pub(super) fn account_principal(suffix: &[u8]) -> Option<Principal> {
     match suffix {
         [0, id @ ..] => Some(Principal::Token(TokenId(id.try_into().ok()?))),
         text => Principal::parse(str::from_utf8(text).ok()?),

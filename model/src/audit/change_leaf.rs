@@ -347,6 +347,13 @@ fn cluster_details(change: &ClusterChange) -> Details {
             let zone = text(it.zone.as_deref().unwrap_or_default());
             [protocols(&it.others), vec![("preferred_zone", zone)]].concat()
         }
+        ClusterChange::PatchBackupBeforeUse(patch) => {
+            let own = vec![
+                ("preferred_zone", patch.zone.as_ref().and_then(text)),
+                ("backup_before_use", text(patch.is_on)),
+            ];
+            [protocols(&patch.others), own].concat()
+        }
         ClusterChange::PatchMinting(it) => {
             [keys(&it.others), vec![("minting", text(it.minting))]].concat()
         }

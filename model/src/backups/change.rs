@@ -3,6 +3,7 @@
 use model_types::{ClusterId, KitId};
 use serde::{Deserialize, Serialize};
 
+use super::continuous::{ChainHead, ChainRecord, IncrementSecret};
 use super::state::{BackupRecord, Drill};
 use crate::machine::changes;
 use crate::machine::details::{Details, list, text};
@@ -12,8 +13,23 @@ changes! {
     BackupChange(change) {
         RecordBackup -> (), since 6, reserve false, text true, sensitive [];
         RecordDrill -> Drill, since 6, reserve false, text true, sensitive [];
+        BeginContinuousBackup -> (), since 7, reserve false, text false, sensitive [];
+        RecordBackupChain -> (), since 7, reserve false, text true, sensitive [];
+        RecordBackupProgress -> (), since 7, reserve true, text false, sensitive [];
     }
 }
+
+/// Creates the cluster's secret for increments, unless it has one.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct BeginContinuousBackup(pub IncrementSecret);
+
+/// Adds a chain's record. A node commits it before it writes the chain's first increment.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RecordBackupChain(pub ChainRecord);
+
+/// Reports that a chain is stored up to this head. The first report for a chain ends all older ones.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RecordBackupProgress(pub ChainHead);
 
 /// Adds a backup's record, or completes it. A command that adds no knowledge is rejected, so that
 /// repeating it writes no second audit record.
@@ -59,6 +75,12 @@ impl BackupChange {
                     ("kits", contents.and_then(|contents| list(&contents.kits))),
                 ]
             }
+            Self::BeginContinuousBackup(_) | Self::RecordBackupProgress(_) => Vec::new(),
+            Self::RecordBackupChain(change) => vec![
+                ("index", text(change.0.base_index)),
+                ("name", text(&change.0.node_name)),
+                ("folder", text(&change.0.folder)),
+            ],
             Self::RecordDrill(drill) => vec![
                 ("result", text(if drill.has_passed() { "passed" } else { "failed" })),
                 ("cluster", text(drill.cluster)),

@@ -1,12 +1,20 @@
-//! The known backups and the last restore drill.
+//! The known backups, the progress of continuous backup, and the last restore drill.
 //!
 //! A backup keeps the keys that are destroyed later, and the cluster cannot know when its last copy
-//! is gone. These records are therefore never deleted, and a restore keeps them.
+//! is gone. The records of backups are therefore never deleted, and a restore keeps them.
 
 mod apply;
+mod before_use;
 mod change;
+mod continuous;
+pub(crate) mod pending;
 mod state;
 pub(crate) mod view;
 
-pub use change::{BackupChange, RecordBackup, RecordDrill};
+pub use change::{
+    BackupChange, BeginContinuousBackup, RecordBackup, RecordBackupChain, RecordBackupProgress,
+    RecordDrill,
+};
+pub use continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
+pub use pending::LINEAGE_KEY_NAME;
 pub use state::{BackupContents, BackupKind, BackupRecord, Drill};

@@ -1,7 +1,10 @@
 //! Read-only queries for backups and restore drills.
 
-use model_types::KitId;
+use model_types::{ClusterId, KitId};
 
+pub use super::before_use::{backup_before_use, is_recoverable_through, last_unguarded_material};
+use super::continuous::{BackupProgress, ChainRecord, IncrementSecret};
+pub use super::pending::{is_released_through, key_after_release, key_awaits_backup};
 use super::state::{BackupRecord, Drill};
 use crate::machine::records::{range, read};
 use crate::machine::tables::{self, record_key};
@@ -18,10 +21,18 @@ pub fn backups(
     range(records, &[tables::BACKUP], after.as_ref().map(|record| &record[1..]), limit)
 }
 
+/// Returns the stored record of the backup that has the same index and id as `backup`.
+pub fn stored_backup(
+    records: &dyn Records,
+    backup: &BackupRecord,
+) -> Result<Option<BackupRecord>, StateReadError> {
+    read(records, &backup_record(backup))
+}
+
 /// Whether the state already says as much about this backup as `backup` does.
 pub fn knows_backup(records: &dyn Records, backup: &BackupRecord) -> Result<bool, StateReadError> {
     let knowledge = |backup: &BackupRecord| (backup.is_complete(), backup.contents.is_some());
-    let stored = read(records, &backup_record(backup))?;
+    let stored = stored_backup(records, backup)?;
     Ok(stored.is_some_and(|stored| knowledge(&stored) >= knowledge(backup)))
 }
 
@@ -49,6 +60,49 @@ pub fn covering_kits(records: &dyn Records) -> Result<Vec<KitId>, StateReadError
         }
     }
     Ok(covering.into_keys().collect())
+}
+
+/// Whether a recovery kit that has not been dropped can restore this state.
+pub fn is_recoverable(records: &dyn Records) -> Result<bool, StateReadError> {
+    for id in covering_kits(records)? {
+        if kits::view::kit(records, id)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the secret that authenticates increments, or `None` before continuous backup begins.
+pub fn increment_secret(records: &dyn Records) -> Result<Option<IncrementSecret>, StateReadError> {
+    read(records, &[tables::INCREMENT_SECRET])
+}
+
+/// Returns how far continuous backup is complete, or `None` before it begins.
+pub fn backup_progress(records: &dyn Records) -> Result<Option<BackupProgress>, StateReadError> {
+    read(records, &[tables::BACKUP_PROGRESS])
+}
+
+/// Returns the chain that starts with the cluster's full backup at `base_index`.
+pub fn backup_chain(
+    records: &dyn Records,
+    cluster: ClusterId,
+    base_index: u64,
+) -> Result<Option<ChainRecord>, StateReadError> {
+    read(records, &chain_record(cluster, base_index))
+}
+
+/// Returns a page of the chains of this cluster and its predecessors, ordered by cluster and index.
+pub fn backup_chains(
+    records: &dyn Records,
+    after: Option<&ChainRecord>,
+    limit: usize,
+) -> Result<Vec<ChainRecord>, StateReadError> {
+    let after = after.map(|chain| chain_record(chain.cluster, chain.base_index));
+    range(records, &[tables::BACKUP_CHAIN], after.as_ref().map(|record| &record[1..]), limit)
+}
+
+pub(super) fn chain_record(cluster: ClusterId, base_index: u64) -> Vec<u8> {
+    record_key(tables::BACKUP_CHAIN, &[&cluster.0, &base_index.to_be_bytes()])
 }
 
 pub(super) fn backup_record(backup: &BackupRecord) -> Vec<u8> {

@@ -105,7 +105,7 @@ impl ApplyContext<'_> {
             chain: chain.der.clone(),
         })?;
         let mut key = self.load_key(ca.key)?;
-        if version > key.primary {
+        if version > key.primary && !self.defer_promotion(&key, version)? {
             key.make_primary(version);
             self.save_key(key)?;
         }
@@ -128,8 +128,9 @@ impl ApplyContext<'_> {
         if !key.state.kind().allows(Operation::Protect) {
             return Err(Reject::WrongKeyState { state: key.state }.into());
         }
-        check_version_state(&self.load_version(&key, version)?, Operation::Protect)?;
-        Ok(())
+        let stored = self.load_version(&key, version)?;
+        check_version_state(&stored, Operation::Protect)?;
+        Ok(stored.check_backed_up()?)
     }
 
     pub(super) fn revoke_issued(&mut self, change: &RevokeIssued) -> Result<(), ApplyError> {

@@ -22,6 +22,7 @@ impl ApplyContext<'_> {
             ClusterChange::Initialise(initial) => self.initialise(initial),
             ClusterChange::Tick(_) => {
                 self.prune_history()?;
+                self.release_due_versions()?;
                 self.run_scheduled_transitions()
             }
             ClusterChange::PatchSettings(patch) => self.patch_settings(&patch.0),
@@ -31,6 +32,13 @@ impl ApplyContext<'_> {
                 let names = view::certificate_names(&self.draft)?;
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&initial.0));
                 Ok(Receipt::Done)
+            }
+            ClusterChange::PatchBackupBeforeUse(patch) => {
+                self.set_backup_before_use(patch.is_on)?;
+                if let Some(zone) = &patch.zone {
+                    self.set_preferred_zone(Some(zone).filter(|zone| !zone.is_empty()))?;
+                }
+                self.patch_up_to_protocols(&patch.others)
             }
             ClusterChange::PatchPreferredZone(it) => {
                 self.set_preferred_zone(it.zone.as_ref())?;

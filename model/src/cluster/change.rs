@@ -44,6 +44,9 @@ changes! {
             sensitive [];
         PatchPreferredZone -> (Settings, KekPolicy, Revision), since 6, reserve false, text true,
             sensitive [];
+        // Turning the setting off rewrites key records, whose size must not make it fail.
+        PatchBackupBeforeUse -> (Settings, KekPolicy, Revision), since 7, reserve false,
+            text change.sets_certificate_names(), sensitive [];
     }
 }
 
@@ -133,6 +136,22 @@ pub struct PatchProtocolSettings {
 pub struct PatchPreferredZone {
     pub others: PatchProtocolSettings,
     pub zone: Option<String>,
+}
+
+/// Turns `backup_before_use` on or off. Also carries every older setting.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchBackupBeforeUse {
+    pub others: PatchProtocolSettings,
+    /// The new preferred zone, if it changes. An empty name clears it.
+    pub zone: Option<String>,
+    pub is_on: bool,
+}
+
+impl PatchBackupBeforeUse {
+    fn sets_certificate_names(&self) -> bool {
+        let PatchKeySettings { others: audit, .. } = &self.others.others.others;
+        audit.others.safeguards.certificate_names.is_some()
+    }
 }
 
 /// Initializes the list of names allowed in node certificates, unless it already exists.

@@ -8,9 +8,9 @@ mod state;
 pub(crate) mod view;
 
 pub use change::{
-    BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
-    PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings, PatchSafeguards,
-    PatchServeOn, PatchSettings, SwitchFormat, Tick,
+    BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchBackupBeforeUse,
+    PatchKekPolicy, PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings,
+    PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat, Tick,
 };
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, ProtocolSettings,

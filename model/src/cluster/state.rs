@@ -23,7 +23,8 @@ use trust::Operators;
 ///    credentials; eviction of old sessions; larger KMIP objects; arbiters, role changes and the
 ///    preferred zone; certificate authorities and ACME; external key stores; purges; records of
 ///    backups and drills; suspended credentials.
-/// 7. The erasure hold after a restore or recovery; suspended ACME accounts.
+/// 7. The erasure hold after a restore or recovery; suspended ACME accounts; continuous backup;
+///    `backup_before_use`.
 ///
 /// Formats 1 to 6 are released, so their bytes and semantics must never change. New kinds of data
 /// belong to format 7.

@@ -22,6 +22,12 @@ pub(super) fn effects(
     let mut result =
         ChangeEffects { basis: stored.as_ref().map(ReadSetEntry::for_key), ..Default::default() };
     let mut effects = requested_effects(change);
+    // Choosing the present primary version cancels a rotation that waits for a backup.
+    if let (KeyChange::SetPrimary(_), Some(key)) = (change, &stored)
+        && view::key_awaits_backup(records, key.id)?
+    {
+        effects.push(Effect::Rotate);
+    }
     let changes = match try_change(records, change, by, now) {
         Ok(changes) => changes,
         Err(ApplyError::Rejected(reject)) => {

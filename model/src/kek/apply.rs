@@ -22,7 +22,7 @@ const SHARE_BYTES_MAX: usize = 1_100;
 impl ApplyContext<'_> {
     pub(crate) fn change_kek(&mut self, change: &KekChange) -> Result<Receipt, ApplyError> {
         match change {
-            KekChange::ProposeEpoch(new) => self.propose_epoch(&new.0),
+            KekChange::ProposeEpoch(new) => self.propose_escrowed_epoch(&new.0, &BTreeMap::new()),
             KekChange::ProposeEscrowedEpoch(it) => {
                 self.propose_escrowed_epoch(&it.epoch, &it.escrow)
             }
@@ -61,6 +61,9 @@ impl ApplyContext<'_> {
         new: &NewEpoch,
         escrow: &BTreeMap<KitId, Vec<u8>>,
     ) -> Result<Receipt, ApplyError> {
+        if escrow.is_empty() {
+            self.check_may_omit_escrow()?;
+        }
         for (kit, share) in escrow {
             if self.draft.get(&crate::at::kit(*kit))?.is_none() {
                 return Err(Reject::NotFound(format!("the kit {kit}")).into());

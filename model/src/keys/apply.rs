@@ -127,6 +127,10 @@ impl ApplyContext<'_> {
         let mut key = self.load_target_for(target, Operation::Maintain)?;
         let stored = self.load_version(&key, version)?;
         check_version_state(&stored, Operation::Protect)?;
+        if key.primary != version {
+            stored.check_backed_up()?;
+        }
+        self.cancel_promotions(key.id)?;
         if key.primary == version {
             return Ok(Receipt::Key(Box::new(key)));
         }

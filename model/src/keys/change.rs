@@ -77,6 +77,27 @@ changes! {
 }
 
 impl KeyChange {
+    /// See [`Change::adds_material`](crate::Change::adds_material).
+    pub(crate) fn adds_material(&self) -> bool {
+        if let Self::PutTransitKey(put) = self {
+            return !put.versions.is_empty();
+        }
+        matches!(
+            self,
+            Self::CreateKey(_)
+                | Self::CreateKeyWith(_)
+                | Self::CreateTaggedKey(_)
+                | Self::CreateObject(_)
+                | Self::RotateKey(_)
+                | Self::RotateOnDemand(_)
+                | Self::StageVersion(_)
+                | Self::ImportMaterial(_)
+                | Self::RestoreKey(_)
+                | Self::RestoreKeyWith(_)
+                | Self::RestoreDeletedKey(_)
+        )
+    }
+
     /// Returns the namespace and name of the affected key, and the version if the change targets
     /// one.
     pub(crate) fn affected_key(&self) -> (&Namespace, &KeyName, Option<Version>) {

@@ -116,7 +116,14 @@ pub struct Retirement {
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Staging {
     Waiting,
-    Promoted { at: Time },
+    Promoted {
+        at: Time,
+    },
+    /// The version became primary when it no longer had to wait for a backup.
+    Released {
+        at: Time,
+        revision: Revision,
+    },
 }
 
 /// Limits on how much a key may be used to protect new data, for example by encrypting or signing.

@@ -43,12 +43,13 @@ pub use change::{
 pub use erasure_hold::{ERASURE_HOLD, ErasureCause, ErasureHold, HoldPhase, PendingErasure};
 pub use findings::KeyPosture;
 pub use follow_up::FollowUp;
+#[cfg(test)]
+pub(crate) use lifecycle::LegacyKeyScan;
+pub(crate) use lifecycle::Staging;
 pub use lifecycle::{
     Compromise, Edit, ImportMetadata, KeyExtensions, KeyLifecycle, KeyRules, LIFECYCLE_FORMAT,
     LifecyclePatch, Limits, Phase, Retirement, STAGING_FORMAT, Transition,
 };
-#[cfg(test)]
-pub(crate) use lifecycle::{LegacyKeyScan, Staging};
 pub use names::{DeleteKey, NameStatus, ReleaseName, RestoreDeletedKey, RestoreName};
 pub use notification::KeyNotification;
 pub use progress::BulkRotationProgress;

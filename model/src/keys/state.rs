@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::attributes::KMIP_FORMAT;
 use super::lifecycle::{ImportMetadata, KeyExtensions, KeyLifecycle, LIFECYCLE_FORMAT, Phase};
 use super::transit::{TRANSIT_FORMAT, TransitProperties};
+use crate::Reject;
 
 /// The first state format with derived keys.
 const DERIVATION_FORMAT: u16 = 5;
@@ -309,6 +310,8 @@ pub struct KeyVersion {
     pub revision: Revision,
     pub phase: Phase,
     pub imported: Option<ImportMetadata>,
+    /// The revision that added the material, while `backup_before_use` forbids its use.
+    pub awaits_backup: Option<Revision>,
 }
 
 impl KeyVersion {
@@ -322,7 +325,21 @@ impl KeyVersion {
     ) -> Self {
         let state = if wrapped.is_some() { KeyState::Enabled } else { KeyState::PendingImport };
         let (phase, imported) = Default::default();
-        Self { version, created_at: at, state, wrapped, revision, phase, imported }
+        Self {
+            version,
+            created_at: at,
+            state,
+            wrapped,
+            revision,
+            phase,
+            imported,
+            awaits_backup: None,
+        }
+    }
+
+    /// Fails while the material must not be used, or leave the cluster even as a public key.
+    pub fn check_backed_up(&self) -> Result<(), Reject> {
+        if self.awaits_backup.is_some() { Err(Reject::NotBackedUp) } else { Ok(()) }
     }
 
     /// Returns when the version's imported material expires and is deleted.

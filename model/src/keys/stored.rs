@@ -146,11 +146,17 @@ enum StoredState {
     DestructionScheduled { wrapped: WrappedMaterial, at: Time },
     Destroyed { at: Time },
     WithLife(KeyState, Option<WrappedMaterial>, Phase, Option<ImportMetadata>),
+    AwaitsBackup(KeyState, Option<WrappedMaterial>, Phase, Option<ImportMetadata>, Revision),
 }
 
 impl Serialize for KeyVersion {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { version, created_at, state, wrapped, revision, phase, imported } = self.clone();
+        let Self { version, created_at, state, wrapped, revision, phase, imported, awaits_backup } =
+            self.clone();
+        if let Some(added) = awaits_backup {
+            let state = StoredState::AwaitsBackup(state, wrapped, phase, imported, added);
+            return StoredVersion { version, created_at, state, revision }.serialize(serializer);
+        }
         let state = match (state, wrapped, phase, imported) {
             (KeyState::Enabled, Some(wrapped), Phase::Active, None) => {
                 StoredState::Enabled(wrapped)
@@ -177,6 +183,7 @@ impl<'de> Deserialize<'de> for KeyVersion {
         let StoredVersion { version, created_at, state, revision } =
             StoredVersion::deserialize(deserializer)?;
         let legacy = |state, wrapped| (state, wrapped, Phase::Active, None);
+        let mut awaits_backup = None;
         let (state, wrapped, phase, imported) = match state {
             StoredState::Enabled(wrapped) => legacy(KeyState::Enabled, Some(wrapped)),
             StoredState::Disabled(wrapped) => legacy(KeyState::Disabled, Some(wrapped)),
@@ -187,7 +194,11 @@ impl<'de> Deserialize<'de> for KeyVersion {
             StoredState::WithLife(state, wrapped, phase, imported) => {
                 (state, wrapped, phase, imported)
             }
+            StoredState::AwaitsBackup(state, wrapped, phase, imported, added) => {
+                awaits_backup = Some(added);
+                (state, wrapped, phase, imported)
+            }
         };
-        Ok(Self { version, created_at, state, wrapped, revision, phase, imported })
+        Ok(Self { version, created_at, state, wrapped, revision, phase, imported, awaits_backup })
     }
 }

@@ -115,7 +115,7 @@ pub fn staged_version(
 ) -> Result<Option<KeyVersion>, StateReadError> {
     match read(records, &at::staged(key.id, key.latest()))? {
         Some(Staging::Waiting) => version(records, key.id, key.latest()),
-        Some(Staging::Promoted { .. }) | None => Ok(None),
+        Some(Staging::Promoted { .. } | Staging::Released { .. }) | None => Ok(None),
     }
 }
 
@@ -210,6 +210,9 @@ pub fn has_transitions_due(records: &dyn Records, now: Time) -> Result<bool, Sta
         }
     }
     if erasure_hold(records)?.is_some_and(|hold| hold.phase != super::HoldPhase::Running) {
+        return Ok(true);
+    }
+    if crate::backups::pending::has_releases_due(records)? {
         return Ok(true);
     }
     let supports_lifecycle =

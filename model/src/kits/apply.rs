@@ -14,7 +14,11 @@ impl ApplyContext<'_> {
     pub(crate) fn change_kits(&mut self, change: &KitChange) -> Result<Receipt, ApplyError> {
         match change {
             KitChange::PinKit(new) => self.pin_kit(&new.kit),
-            KitChange::DropKit(it) => self.drop_kit(it.id),
+            KitChange::DropKit(kit) => {
+                let receipt = self.drop_kit(kit.id)?;
+                self.check_kit_remains()?;
+                Ok(receipt)
+            }
         }
     }
 
@@ -59,7 +63,7 @@ impl ApplyContext<'_> {
 
     /// Removes a recovery kit (an offline key for disaster recovery), so that future KEKs are not
     /// wrapped for it. KEKs that are already wrapped for it stay stored until they are retired.
-    fn drop_kit(&mut self, id: KitId) -> Result<Receipt, ApplyError> {
+    pub(crate) fn drop_kit(&mut self, id: KitId) -> Result<Receipt, ApplyError> {
         let record = at::kit(id);
         let dropped = read::<Kit>(&self.draft, &record)?
             .ok_or_else(|| Reject::NotFound(format!("the kit {id}")))?;

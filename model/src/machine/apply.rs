@@ -137,6 +137,7 @@ impl ApplyContext<'_> {
         }
         self.track_requesters(command)?;
         self.record_history()?;
+        self.note_unsaved_change(&command.change)?;
         Ok((CommandResponse { receipt, replayed: false }, recorded))
     }
 

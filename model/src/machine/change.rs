@@ -84,6 +84,7 @@ impl Change {
             Self::Cluster(crate::ClusterChange::Tick(_))
                 | Self::Kek(crate::KekChange::Rewrap(_))
                 | Self::Use(_)
+                | Self::Backup(crate::BackupChange::RecordBackupProgress(_))
                 | Self::Access(crate::AccessChange::NoteGroups(_))
                 | Self::Member(crate::MemberChange::RecordStandbyProgress(_))
                 | Self::Namespace(crate::NamespaceChange::CountKeys(_))

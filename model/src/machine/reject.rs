@@ -63,6 +63,8 @@ pub enum Reject {
     Superseded(String),
     #[error("{0}")]
     QuotaExceeded(String),
+    #[error("the key material is not backed up yet")]
+    NotBackedUp,
 }
 
 impl Reject {
@@ -128,6 +130,7 @@ impl Reject {
             Self::Revoked => "unauthenticated",
             Self::Superseded(kind) => kind,
             Self::QuotaExceeded(_) => "quota_exceeded",
+            Self::NotBackedUp => "not_backed_up",
             Self::OtherMaterial => "cryptographic_failure",
             Self::UnsupportedForKey(_) => "unsupported_for_key",
         }

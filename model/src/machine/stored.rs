@@ -213,4 +213,8 @@ stored! {
     Acme::AcmeChange::FinalizeAcmeOrder,
     Acme::AcmeChange::RevokeThroughAcme,
     Access::AccessChange::CreateXksAccessKey,
+    Backup::BackupChange::BeginContinuousBackup,
+    Backup::BackupChange::RecordBackupChain,
+    Backup::BackupChange::RecordBackupProgress,
+    Cluster::ClusterChange::PatchBackupBeforeUse,
 }

@@ -107,6 +107,7 @@ impl Change {
                 ClusterChange::PatchServeOn(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchProtocolSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchPreferredZone(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchBackupBeforeUse(patch) => Some(format!("{patch:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

@@ -135,6 +135,13 @@ pub(crate) const ACME_BINDING_NAME: u8 = 125;
 pub(crate) const ACME_ORDER: u8 = 126;
 pub(crate) const XKS_SCOPE: u8 = 127;
 pub(crate) const ERASURE_HOLD: u8 = 128;
+pub(crate) const INCREMENT_SECRET: u8 = 129;
+pub(crate) const BACKUP_PROGRESS: u8 = 130;
+pub(crate) const BACKUP_CHAIN: u8 = 131;
+pub(crate) const BACKUP_BEFORE_USE: u8 = 132;
+pub(crate) const UNGUARDED_MATERIAL: u8 = 133;
+pub(crate) const PENDING_KEY: u8 = 134;
+pub(crate) const PENDING_VERSION: u8 = 135;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

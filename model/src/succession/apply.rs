@@ -7,6 +7,7 @@ use model_types::{Epoch, KeyId, NodeId};
 
 use super::change::SuccessionChange;
 use super::evidence::ListOrigin;
+use super::inherited::InheritedRecords;
 use super::notes::{self, SuccessionNote};
 use super::pages::pages;
 use super::record_keys as at;
@@ -23,6 +24,7 @@ use crate::members::Member;
 /// The writes that create a restored or recovered cluster, and the notes for its operator.
 #[derive(Debug)]
 pub struct Successor {
+    /// The writes to apply to the [`InheritedRecords`].
     pub changes: Changes,
     pub notes: Vec<SuccessionNote>,
 }
@@ -39,6 +41,7 @@ pub fn create_successor(
     records: &dyn Records,
     plan: &SuccessionPlan,
 ) -> Result<Successor, SuccessionError> {
+    let records = &InheritedRecords::new(records, plan);
     let cluster = cluster::view::cluster(records)?.ok_or(SuccessionError::Uninitialised)?;
     let actual = plan.member.node;
     if actual != cluster.next_node {
@@ -98,7 +101,11 @@ impl ApplyContext<'_> {
         let notes = self.apply_list(records, &cluster, plan)?;
         self.replace_credentials(records, &plan.credentials)?;
         self.withdraw_revocation_lists()?;
+        self.release_inherited_versions()?;
         self.begin_erasure_hold()?;
+        // The new cluster starts its own chain, and must not be able to extend the old one's.
+        self.drop_table(records, tables::INCREMENT_SECRET)?;
+        self.drop_table(records, tables::BACKUP_PROGRESS)?;
         self.continue_audit_log(plan)?;
         self.hand_over_epochs(plan.member.node, cluster.active_epoch, &plan.shares)?;
         let succession = Succession {
@@ -229,12 +236,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Forgets the old cluster's requests, and empties the expiry queue.
+    /// Forgets the old cluster's requests, of which [`InheritedRecords`] omits the large tables.
     fn drop_requests(&mut self, records: &dyn Records) -> Result<(), ApplyError> {
         for table in [
-            tables::APPLIED_OPERATION,
-            tables::IDEMPOTENCY,
-            tables::EXPIRY,
             tables::IDEMPOTENCY_COUNT,
             // The backup may be older than the execution of a request. Approval rules stay.
             tables::APPROVAL,

@@ -7,6 +7,7 @@
 mod apply;
 mod change;
 mod evidence;
+mod inherited;
 mod notes;
 mod pages;
 pub(crate) mod record_keys;
@@ -17,7 +18,9 @@ pub(crate) mod view;
 pub use apply::{Successor, create_successor};
 pub use change::{RotateSucceeded, SuccessionChange};
 pub(crate) use evidence::SuccessionPoint;
+pub use inherited::InheritedRecords;
 pub use notes::{DroppedRecords, KeyReference, SuccessionNote};
+pub(crate) use pages::pages;
 pub use state::{
     CredentialHandling, MaterialId, SUCCESSION_FORMAT, Succession, SuccessionCause,
     SuccessionError, SuccessionPlan, Tombstone, TombstoneState, Tombstones,

@@ -6,7 +6,7 @@ use crate::machine::{Record, Records, StateReadError};
 const PAGE_SIZE: usize = 1_000;
 
 /// Iterates over all records whose storage key has the given prefix, one page at a time.
-pub(super) fn pages(
+pub(crate) fn pages(
     records: &dyn Records,
     prefix: Vec<u8>,
 ) -> impl Iterator<Item = Result<Vec<Record>, StateReadError>> + '_ {

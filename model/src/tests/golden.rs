@@ -183,6 +183,13 @@ record_types! {
     126 => crate::AcmeOrder,
     127 => crate::XksScope,
     128 => crate::ErasureHold,
+    129 => crate::IncrementSecret,
+    130 => crate::BackupProgress,
+    131 => crate::ChainRecord,
+    132 => (),
+    133 => u64,
+    134 => crate::backups::pending::PendingKey,
+    135 => crate::backups::pending::PendingVersion,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -454,6 +461,12 @@ fn xks_records_match_golden_files() {
 fn backup_records_match_golden_files() {
     let files = ["commands-backups.txt", "leaves-backups.txt", "records-backups.txt"];
     compare_audited(super::backups::history(), files);
+}
+
+#[test]
+fn continuous_backup_matches_golden_files() {
+    let files = ["commands-continuous.txt", "leaves-continuous.txt", "records-continuous.txt"];
+    compare_audited(super::continuous_backup::history(), files);
 }
 
 #[test]

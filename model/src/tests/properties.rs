@@ -260,6 +260,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | ClusterChange::PatchServeOn(_)
             | ClusterChange::PatchProtocolSettings(_)
             | ClusterChange::PatchPreferredZone(_)
+            | ClusterChange::PatchBackupBeforeUse(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {

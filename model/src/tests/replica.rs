@@ -125,6 +125,9 @@ impl Replica {
         plan: &SuccessionPlan,
     ) -> Result<Vec<SuccessionNote>, SuccessionError> {
         let Successor { changes, notes } = crate::create_successor(&self.records, plan)?;
+        let inherited = crate::InheritedRecords::new(&self.records, plan);
+        let inherited = Records::scan(&inherited, &[], None, usize::MAX)?;
+        self.records = inherited.into_iter().collect();
         for (key, change) in changes {
             match change {
                 Some(value) => self.records.insert(key, value),
@@ -253,7 +256,7 @@ pub(super) fn check_invariants(records: &Map) {
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
         assert_eq!(view::key_by_id(records, key.id).unwrap().as_ref(), Some(&key));
         check_key(records, &key, &mut under, &mut version_destructions);
-        queue(&mut destructions, &mut rotating, &key);
+        queue(records, &mut destructions, &mut rotating, &key);
     }
     let due = |kind| -> BTreeSet<(Time, KeyId, Version)> {
         let actual = records.scan(&at::all_due(kind), None, usize::MAX).unwrap();
@@ -397,6 +400,11 @@ fn check_key(
         (1..=key.latest().0).collect::<Vec<_>>(),
         "version numbers must be contiguous"
     );
+    let pending = versions.iter().filter(|stored| stored.awaits_backup.is_some()).count();
+    let queued = records.scan(&[tables::PENDING_VERSION], None, usize::MAX).unwrap();
+    let queued = queued.iter().filter(|(record, _)| record[9..].starts_with(&key.id.0));
+    assert_eq!(queued.count(), pending, "pending versions are queued, and no others");
+    assert_eq!(view::key_awaits_backup(records, key.id).unwrap(), pending > 0);
     for stored in versions {
         assert!(stored.revision <= key.revision, "a version's revision must not exceed its key's");
         if let Some(wrapped) = stored.wrapped.as_ref() {
@@ -413,12 +421,13 @@ fn check_key(
     }
 }
 
-fn queue(destructions: &mut Queue, rotating: &mut Queue, key: &Key) {
+fn queue(records: &Map, destructions: &mut Queue, rotating: &mut Queue, key: &Key) {
     destructions.extend(key.state.destroy_at().map(|at| (at, key.id, Version(0))));
     let transit = key.lifecycle.transit;
     let is_generated = !key.traits.is_imported() || transit.allows_rotation;
     if key.state == KeyState::Enabled
         && is_generated
+        && !view::key_awaits_backup(records, key.id).unwrap()
         && transit.migration.is_none_or(|it| it.is_finished)
     {
         let next = key.lifecycle.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));

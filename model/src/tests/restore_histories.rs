@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{ClusterId, Epoch, KeyId, Minting, Span, Time, Version};
+use model_types::{ClusterId, Epoch, KeyId, Span, Time, Version};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-use super::audit::audited;
+use super::backup_before_use::set;
 use super::changes::*;
+use super::continuous_backup::{store, with_kit};
 use super::erasure_hold::{in_old_form, wait};
 use super::lifecycle::{NONE, amend, begin_import, external, hours, step, with};
 use super::replica::{Replica, plan};
@@ -44,6 +45,15 @@ enum Event {
         days_until_start: u64,
     },
     Recover,
+    /// Stores the state in the backup destination, where a kit may be unable to open it.
+    StoreIncrement {
+        is_recoverable: bool,
+    },
+    /// Commits the report of the last stored increment.
+    ReportProgress,
+    SetBackupBeforeUse(bool),
+    /// Restores the newest state in the destination that a kit opens.
+    TotalLoss,
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -66,6 +76,18 @@ fn event() -> impl Strategy<Value = Event> {
         4 => any::<bool>().prop_map(|is_old_form| Event::List { is_old_form }),
         6 => restore.prop_map(|(backup, list, days_until_start)| Event::Restore { backup, list, days_until_start }),
         1 => Just(Event::Recover),
+    ]
+}
+
+/// Mixes continuous backup into the other events.
+fn event_with_increments() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        8 => event(),
+        4 => select(&KEYS[..2]).prop_map(Event::Rotate),
+        5 => prop::bool::weighted(0.8).prop_map(|is_recoverable| Event::StoreIncrement { is_recoverable }),
+        5 => Just(Event::ReportProgress),
+        3 => prop::bool::weighted(0.7).prop_map(Event::SetBackupBeforeUse),
+        1 => Just(Event::TotalLoss),
     ]
 }
 
@@ -94,6 +116,11 @@ struct History {
     live: ModelledCluster,
     backups: Vec<ModelledCluster>,
     lists: Vec<ModelledList>,
+    /// The newest stored state that a kit opens, or the state from which the live cluster was made.
+    destination: ModelledCluster,
+    unreported: Option<RecordBackupProgress>,
+    /// The material that the live cluster has let callers use.
+    used: BTreeSet<u64>,
     /// The last number that was used for material or an id.
     counter: u64,
 }
@@ -115,6 +142,16 @@ fn holdings(replica: &Replica) -> BTreeMap<u64, bool> {
         }
     }
     all
+}
+
+/// Returns the material that waits for a backup.
+fn pending(replica: &Replica) -> BTreeSet<u64> {
+    let versions = |name| view::versions(&replica.records, replica.key(name).id, None, 99).unwrap();
+    let pending =
+        KEYS.into_iter().flat_map(versions).filter(|stored| stored.check_backed_up().is_err());
+    pending
+        .map(|stored| u64::from_be_bytes(*stored.wrapped.unwrap().blob.last_chunk().unwrap()))
+        .collect()
 }
 
 /// Returns the keys and versions whose destruction is scheduled.
@@ -140,15 +177,21 @@ fn lost(before: &Replica, after: &Replica) -> BTreeSet<u64> {
 
 impl History {
     fn new() -> Self {
-        let mut replica = audited();
-        replica.expect_ok(SwitchFormat { to: FORMAT_7 });
-        replica.expect_ok(BeginAccess { minting: Minting::Open });
+        let mut replica = with_kit();
         replica.expect_ok(create("plain", |key| key.wrapped = material(1)));
         let expiry = LifecyclePatch { expires_at: hours(100), ..NONE };
         replica.expect_ok(with("expiry", expiry, |key| key.wrapped = material(2)));
         replica.expect_ok(external("import"));
         let live = ModelledCluster { replica, founded_by: 0, event: 0, erased: BTreeSet::new() };
-        Self { backups: vec![live.clone()], live, lists: Vec::new(), counter: 1_000 }
+        Self {
+            backups: vec![live.clone()],
+            destination: live.clone(),
+            unreported: None,
+            used: BTreeSet::new(),
+            live,
+            lists: Vec::new(),
+            counter: 1_000,
+        }
     }
 
     /// Submits a change, which the key's state may well reject.
@@ -205,9 +248,38 @@ impl History {
                 return self.restore(&backup, list, Span::from_hours(24 * days_until_start));
             }
             Event::Recover => return self.restore(&self.live.clone(), None, Span(0)),
+            Event::StoreIncrement { is_recoverable } => {
+                let head = ChainHead { is_recoverable, ..store(&mut self.live.replica).0 };
+                self.unreported = Some(RecordBackupProgress(head));
+                if is_recoverable {
+                    self.destination = self.live.clone();
+                }
+            }
+            Event::ReportProgress => {
+                if let Some(report) = self.unreported.take() {
+                    self.live.replica.expect_ok(report);
+                }
+            }
+            Event::SetBackupBeforeUse(is_on) => self.submit(set(is_on)),
+            Event::TotalLoss => return self.restore(&self.destination.clone(), None, Span(0)),
         }
         wait(&mut self.live.replica, MINUTE);
         self.live.erased.extend(lost(&before, &self.live.replica));
+    }
+
+    /// Uses all material that the cluster allows, and checks that a total loss now would keep it.
+    fn use_keys(&mut self) {
+        let replica = &self.live.replica;
+        let held = holdings(replica);
+        let pending = pending(replica);
+        self.used.retain(|number| held.contains_key(number));
+        assert!(self.used.is_disjoint(&pending), "used material became pending: {pending:?}");
+        self.used.extend(held.keys().filter(|number| held[number] && !pending.contains(number)));
+        if view::backup_before_use(&replica.records).unwrap() {
+            let stored = holdings(&self.destination.replica).into_keys().collect();
+            let unsaved = &self.used - &stored;
+            assert!(unsaved.is_empty(), "{unsaved:?} was used, but is in no stored backup");
+        }
     }
 
     /// Imports new material into an empty version, or its own material into one that had some.
@@ -252,6 +324,10 @@ impl History {
             ..plan(&replica)
         };
         replica.create_successor(&plan).unwrap();
+        assert_eq!(pending(&replica), BTreeSet::new(), "inherited material is usable at once");
+        self.destination = backup.clone();
+        self.unreported = None;
+        self.used.clear();
         let is_later = list.is_some_and(|list| {
             list.source.founded_by == backup.founded_by && list.source.event > backup.event
         });
@@ -297,6 +373,26 @@ proptest! {
         let mut history = History::new();
         for event in events {
             history.run(event);
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(10))]
+
+    #[test]
+    fn with_backup_before_use_the_destination_has_all_material_that_was_used(
+        events in prop::collection::vec(event_with_increments(), 20..40),
+    ) {
+        let mut history = History::new();
+        let start = [
+            Event::StoreIncrement { is_recoverable: true },
+            Event::ReportProgress,
+            Event::SetBackupBeforeUse(true),
+        ];
+        for event in start.into_iter().chain(events) {
+            history.run(event);
+            history.use_keys();
         }
     }
 }

@@ -434,6 +434,7 @@ fn samples_cover_every_change() {
         super::purges::history().1,
         super::certificates::history().1,
         super::xks::history().1,
+        super::continuous_backup::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

@@ -83,6 +83,36 @@ fn dropping_credentials_resets_the_first_token() {
 }
 
 #[test]
+fn a_restore_drops_recent_requests_without_a_write_for_each() {
+    use crate::Records;
+    use crate::machine::tables::{APPLIED_OPERATION, EXPIRY};
+
+    let restore = |replica: &Replica| SuccessionPlan { credentials: dropped(), ..plan(replica) };
+    let count_writes = |replica: &Replica| {
+        crate::create_successor(&replica.records, &restore(replica)).unwrap().changes.len()
+    };
+    let mut replica = Replica::single_node();
+    replica.expect_ok(create("k", |_| {}));
+    let writes = count_writes(&replica);
+    for version in 1..10 {
+        replica.expect_ok(rotate("k", version));
+    }
+    assert_eq!(count_writes(&replica), writes);
+
+    let mut expected = Vec::from_iter(replica.records.clone());
+    expected.retain(|(key, _)| ![APPLIED_OPERATION, EXPIRY].contains(&key[0]));
+    assert!(expected.len() + 20 <= replica.records.len());
+    let inherited = crate::InheritedRecords::new(&replica.records, &restore(&replica));
+    for limit in 1..=4 {
+        let mut after = None;
+        for page in expected.chunks(limit).chain([&[][..]]) {
+            assert_eq!(inherited.scan(&[], after, limit).unwrap(), page);
+            after = page.last().map(|(key, _)| &key[..]);
+        }
+    }
+}
+
+#[test]
 fn keys_carry_over_but_members_do_not() {
     let mut replica = Replica::three_nodes();
     replica.assert_results([

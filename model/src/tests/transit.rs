@@ -7,7 +7,7 @@ use super::changes::*;
 use super::replica::*;
 use crate::*;
 
-fn migration(last_version: u32, is_finished: bool) -> TransitProperties {
+pub(super) fn migration(last_version: u32, is_finished: bool) -> TransitProperties {
     let migration =
         Migration { last_version: Version(last_version), is_finished, uses_xchacha: false };
     TransitProperties {
@@ -17,7 +17,7 @@ fn migration(last_version: u32, is_finished: bool) -> TransitProperties {
     }
 }
 
-fn put(transit: TransitProperties, versions: &[u32]) -> PutTransitKey {
+pub(super) fn put(transit: TransitProperties, versions: &[u32]) -> PutTransitKey {
     let version = |number: &u32| {
         KeyVersion::new(Version(*number), Some(new_key("m").wrapped), Time(1), Revision::default())
     };

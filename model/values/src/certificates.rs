@@ -70,7 +70,7 @@ pub struct CertificateAuthority {
     pub external: bool,
     /// The key version that issues certificates.
     pub version: u32,
-    /// That version's certificate in PEM. Null while the CA waits for an external CA.
+    /// That version's certificate in PEM. Null while the CA waits for an external CA or a backup.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub certificate: Option<String>,
     /// The certificate followed by its issuers, in PEM.
@@ -80,6 +80,10 @@ pub struct CertificateAuthority {
     pub not_after: Option<Time>,
     /// Every key that the CA has had, oldest first. Empty in a list of CAs.
     pub versions: Vec<CaVersion>,
+    /// `false` while a key of the CA waits for a backup and cannot be used. Present only with the cluster
+    /// setting `backup_before_use`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<bool>,
     pub created_at: Time,
     pub revision: u64,
 }

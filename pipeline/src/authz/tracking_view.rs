@@ -22,6 +22,9 @@ pub(crate) struct TrackingView<'a> {
     mode: TrackingMode,
     entries: RefCell<Vec<ReadSetEntry>>,
     has_untracked_read: Cell<bool>,
+    /// Whether a version that waits for a backup was read. Its release changes no revision, so the
+    /// check at commit cannot detect it.
+    pub(crate) has_pending_version: Cell<bool>,
     pub(crate) now: Time,
     valid_until: Cell<Option<Time>>,
 }
@@ -34,6 +37,7 @@ impl<'a> TrackingView<'a> {
             mode,
             entries,
             has_untracked_read: Cell::new(false),
+            has_pending_version: Cell::new(false),
             now,
             valid_until: Cell::new(None),
         }
@@ -60,7 +64,11 @@ impl<'a> TrackingView<'a> {
         version: Version,
     ) -> Result<Option<KeyVersion>, StateReadError> {
         let entry = |stored: &KeyVersion| ReadSetEntry::for_version(key, stored);
-        self.decoded_once(|records| view::version(records, key, version), entry)
+        let stored = self.decoded_once(|records| view::version(records, key, version), entry)?;
+        if stored.as_ref().is_some_and(|stored| stored.awaits_backup.is_some()) {
+            self.has_pending_version.set(true);
+        }
+        Ok(stored)
     }
 
     /// Reads and decodes one record, and uses the decoded value to note what must be checked again

@@ -43,6 +43,7 @@ struct TentativeDecision {
     read_set: ReadSet,
     at: Time,
     outcome: Result<(), Error>,
+    has_pending_version: bool,
 }
 
 /// How an operation's audit record reaches the Raft log.
@@ -102,7 +103,7 @@ impl CryptoOperations {
                 return Ok(compute(Permit::new(authorization), data.into_value()).await?.items);
             }
         }
-        let (route, TentativeDecision { caller, scope, read_set, at, outcome }) =
+        let (route, TentativeDecision { caller, scope, read_set, at, outcome, .. }) =
             match request.progress.remote_committer.clone() {
                 None => {
                     let (term, decision) =
@@ -161,8 +162,16 @@ impl CryptoOperations {
         read: Reader<'_>,
     ) -> Result<(u64, TentativeDecision), Error> {
         let AuditRecorder { local, requests, .. } = &self.recorder;
+        let deadline = request.deadline;
         let mut decide = |view: &View<'_>| self.decide(rules, view, request, aad, read);
         let (term, decision) = match local.replica().read_as_leader(&mut decide) {
+            // Concurrent clients often create a key at its first use, and only one of them has
+            // waited for its backup.
+            Some((_, Ok(TentativeDecision { outcome: Err(Error::NotBackedUp), .. }))) => {
+                Box::pin(local.await_pending_material(deadline)).await?;
+                let (term, decision) = local.replica().read_as_leader(decide).ok_or(NOT_LEADER)?;
+                (term, decision?)
+            }
             Some((term, Ok(decision))) => (term, decision),
             // Before rejecting the caller, confirm leadership with a read barrier and try again.
             // This node could be a deposed leader whose stale state lacks a newly created token.
@@ -198,7 +207,11 @@ impl CryptoOperations {
     ) -> Result<TentativeDecision, Error> {
         let decision =
             self.recorder.local.read(|view| self.decide(rules, view, request, aad, read));
-        decision.ok().filter(|decision| decision.outcome.is_ok()).ok_or(NOT_LEADER)
+        // A verification skips pending versions, and the leader may have released one already.
+        decision
+            .ok()
+            .filter(|decision| decision.outcome.is_ok() && !decision.has_pending_version)
+            .ok_or(NOT_LEADER)
     }
 
     fn decide(
@@ -235,6 +248,7 @@ impl CryptoOperations {
                 read_set: authz.take_read_set()?,
                 at: tracking.now,
                 outcome,
+                has_pending_version: tracking.has_pending_version.get(),
             })
         })
     }

@@ -22,6 +22,8 @@ pub struct SystemChanges {
     pub(super) local: LocalState,
     pub(super) committer: Arc<AuditCommitter>,
     pub(super) first_token: Arc<FirstTokenWatcher>,
+    /// Held in shared mode while a change that adds key material is proposed.
+    pub(super) new_material: Arc<tokio::sync::RwLock<()>>,
 }
 
 impl SystemChanges {
@@ -181,6 +183,7 @@ impl SystemChanges {
         if let Err(reject) = self.check_format(&change)? {
             return Ok(Err(reject));
         }
+        let _admitted = self.admit_material(&change, deadline).await?;
         let operation = self.local.environment().new_operation_id()?;
         let by = Principal::Cluster;
         let change_name = change.name();

@@ -270,7 +270,7 @@ fn from_service(error: &Error, needs_enabled_key: bool) -> (Code, String) {
         Error::LimitReached | Error::QuotaExceeded(_) => Code::LimitExceeded,
         Error::RateLimited(_) => Code::Throttling,
         Error::HsmUnavailable => Code::KeyUnavailable,
-        Error::ShuttingDown | Error::Superseded | Error::IssuerUnavailable => {
+        Error::ShuttingDown | Error::Superseded | Error::IssuerUnavailable | Error::NotBackedUp => {
             Code::DependencyTimeout
         }
         Error::StorageFull | Error::AuditDegraded(_) | Error::OutcomeUnknown => Code::Internal,

@@ -76,6 +76,7 @@ reasons! {
     CompressionNotSupported   =   0x11,  0x11,  0x11;
     Overloaded                =  0x100, 0x100,  0x3A;
     HsmUnavailable            =  0x100, 0x100,  0x44;
+    NotBackedUp               =  0x100, 0x100,  0x44;
     Internal                  =  0x100, 0x100,  0x2A;
 }
 
@@ -143,6 +144,7 @@ fn from_service(error: &Error) -> Failure {
         Error::LimitReached | Error::BoundReached => Reason::UsageLimit,
         Error::QuotaExceeded(_) => Reason::Overloaded,
         Error::RateLimited(_) => return retry(Reason::Overloaded),
+        Error::NotBackedUp => return retry(Reason::NotBackedUp),
         Error::HsmUnavailable => return retry(Reason::HsmUnavailable),
         Error::NotLeader { .. } => {
             return Reason::Internal.because("retry: the cluster has no leader");
@@ -223,6 +225,7 @@ mod tests {
             (wrong(ErrorDetail::ExportLimit(Export::None)), [0x0C, 0x17, 0x17]),
             (wrong(ErrorDetail::ExportLimit(Export::Sealed)), [0x0C, 0x16, 0x16]),
             (Error::HsmUnavailable, [0x100, 0x100, 0x44]),
+            (Error::NotBackedUp, [0x100, 0x100, 0x44]),
         ];
         for (error, codes) in cases {
             let reason = Failure::from(error.clone()).reason;

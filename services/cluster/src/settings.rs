@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
-    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchPreferredZone,
-    PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings, ProtocolSettings,
-    ProtocolSettingsPatch, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    PatchAuditSettings, PatchBackupBeforeUse, PatchKekPolicy, PatchKeySettings, PatchMinting,
+    PatchPreferredZone, PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings,
+    ProtocolSettings, ProtocolSettingsPatch, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use model_types::{Minting, ServeOn};
 use pipeline::{
@@ -18,6 +18,7 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use trust::SafeguardOverride;
 
+use crate::backup::ScheduledBackups;
 use crate::ca::NameValidator;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
@@ -28,6 +29,7 @@ pub struct SettingsService {
     handles: Handles,
     roster: Arc<Roster>,
     name_validator: NameValidator,
+    backups: ScheduledBackups,
     /// Held from validating a settings update until it is committed. Weakening a setting needs
     /// operator signatures; without the lock, an unsigned update that was checked against the old
     /// value could undo a concurrent tightening.
@@ -53,6 +55,8 @@ pub struct ClusterSettings {
     pub protocols: Option<ProtocolSettings>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_zone: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub backup_before_use: bool,
 }
 
 /// A partial update of the cluster settings. Unset fields stay unchanged.
@@ -76,6 +80,8 @@ pub struct ClusterSettingsPatch {
     /// An empty name clears the setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_zone: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_before_use: Option<bool>,
 }
 
 impl SettingsService {
@@ -83,8 +89,9 @@ impl SettingsService {
         handles: Handles,
         roster: Arc<Roster>,
         name_validator: NameValidator,
+        backups: ScheduledBackups,
     ) -> Self {
-        Self { handles, roster, name_validator, update_lock: Arc::default() }
+        Self { handles, roster, name_validator, backups, update_lock: Arc::default() }
     }
 
     /// Returns the current cluster settings.
@@ -117,6 +124,7 @@ impl SettingsService {
             serve_on,
             protocols,
             preferred_zone,
+            backup_before_use,
         } = patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
@@ -128,6 +136,10 @@ impl SettingsService {
         let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = decision.await?;
         let minting = minting.filter(|requested| Some(*requested) != before.minting);
         let serve_on = serve_on.filter(|requested| Some(*requested) != before.serve_on);
+        // Before state format 7, the setting is off, and no command is needed to keep it so.
+        let has_format_7 =
+            cluster.as_ref().is_some_and(|cluster| cluster.format >= model::FORMAT_7);
+        let backup_before_use = backup_before_use.filter(|is_on| *is_on || has_format_7);
         if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
             let current = before.settings.min_destruction_after;
             let mut overrides = SafeguardOverride::for_settings(
@@ -177,7 +189,18 @@ impl SettingsService {
         };
         let preferred_zone =
             preferred_zone.or(before.preferred_zone.clone()).filter(|zone| !zone.is_empty());
-        let done = if preferred_zone != before.preferred_zone {
+        let done = if let Some(is_on) = backup_before_use {
+            let zone = (preferred_zone != before.preferred_zone)
+                .then(|| preferred_zone.clone().unwrap_or_default());
+            let change = PatchBackupBeforeUse { others: up_to_protocols(up_to_audit), zone, is_on };
+            let _pause = if is_on && has_format_7 && !before.backup_before_use {
+                Box::pin(self.backups.check_shared_destination(context.deadline)).await?;
+                self.handles.system.pause_new_material(context.deadline).await?
+            } else {
+                None
+            };
+            self.handles.requests.commit(context, permit, change).await?
+        } else if preferred_zone != before.preferred_zone {
             let change = PatchPreferredZone {
                 others: up_to_protocols(up_to_audit),
                 zone: preferred_zone.clone(),
@@ -218,6 +241,7 @@ impl SettingsService {
             serve_on: serve_on.or(before.serve_on),
             protocols: Some(current.patched(&protocols.unwrap_or_default())),
             preferred_zone,
+            backup_before_use: backup_before_use.unwrap_or(before.backup_before_use),
         });
         Ok(ChangeResponse { revision: None, ..done })
     }
@@ -236,6 +260,7 @@ impl ClusterSettings {
             serve_on: Some(view::serve_on(records)?),
             protocols: Some(view::protocol_settings(records)?),
             preferred_zone: view::preferred_zone(records)?,
+            backup_before_use: view::backup_before_use(records)?,
         })
     }
 }

@@ -222,6 +222,7 @@ impl Subscriber for KeyCache {
                 ClusterChange::PatchServeOn(_)
                     | ClusterChange::PatchProtocolSettings(_)
                     | ClusterChange::PatchPreferredZone(_)
+                    | ClusterChange::PatchBackupBeforeUse(_)
             )
         ) {
             self.wipe();

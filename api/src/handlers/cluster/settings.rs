@@ -42,6 +42,7 @@ fn to_response(
         serve_on,
         protocols,
         preferred_zone,
+        backup_before_use,
     }: &ClusterSettings,
 ) -> HandlerResult {
     let protocols = protocols.unwrap_or_default();
@@ -58,6 +59,7 @@ fn to_response(
         destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
         draft_algorithms: keys.draft_algorithms,
         preferred_zone: preferred_zone.clone(),
+        backup_before_use: *backup_before_use,
         minting: *minting,
         serve_on: Some(serve_on.unwrap_or(ServeOn::Leader)),
         plaintext_export: Some(protocols.plaintext_export),
@@ -84,8 +86,9 @@ fn to_response(
 }
 
 fn settings_patch(
-    Extended { base, extension: zone }: &wire::SettingsRequest<wire::SettingsPatch>,
+    Extended { base, extension: backup }: &wire::SettingsBody<wire::SettingsPatch>,
 ) -> Result<ClusterSettingsPatch, ApiError> {
+    let Extended { base, extension: zone } = base;
     let Extended { base, extension: kmip } = base;
     let Extended { base: Extended { base: body, extension: serve_on }, extension: export } = base;
     if let Patch::Set(zone) = &zone.0
@@ -124,6 +127,7 @@ fn settings_patch(
         minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
         preferred_zone: patched(&zone.0, String::new()),
+        backup_before_use: patched(&backup.0, false),
         serve_on: patched(&serve_on.0, ServeOn::Leader),
         protocols: Some(ProtocolSettingsPatch {
             plaintext_export: patched(&export.0, protocols.plaintext_export),

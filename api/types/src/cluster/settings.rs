@@ -56,6 +56,9 @@ pub struct Settings {
     /// The zone to which the leadership returns when a voter there is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_zone: Option<String>,
+    /// Whether new key material is unusable until it is in a backup that a recovery kit opens.
+    #[serde(default)]
+    pub backup_before_use: bool,
 }
 
 /// What AWS clients see in ARNs. It cannot be changed.
@@ -112,6 +115,7 @@ impl Default for Settings {
             kmip: None,
             aws: None,
             preferred_zone: None,
+            backup_before_use: false,
         }
     }
 }
@@ -225,7 +229,21 @@ impl Extension for PreferredZonePatch {
     const FIELD: &'static str = "preferred_zone";
 }
 
+/// Whether new key material is unusable until it is in a backup that a recovery kit opens. Turning
+/// this on needs a shared backup destination and a recovery kit. `null` turns it off.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<bool>))]
+pub struct BackupBeforeUsePatch(pub Patch<bool>);
+
+impl Extension for BackupBeforeUsePatch {
+    const FIELD: &'static str = "backup_before_use";
+}
+
 /// The whole body of a request that changes settings. `T` is a [`SettingsPatch`].
+pub type SettingsBody<T> = Extended<SettingsRequest<T>, BackupBeforeUsePatch>;
+
+/// The part of a [`SettingsBody`] with the settings of release 0.4.
 pub type SettingsRequest<T> = Extended<AllSettingsPatch<T>, PreferredZonePatch>;
 
 /// The part of a [`SettingsRequest`] with the settings of release 0.3.
@@ -241,10 +259,17 @@ pub struct MoreSettings {
     pub plaintext_export: Patch<PlaintextExport>,
     pub kmip: KmipSettingsPatch,
     pub preferred_zone: Patch<String>,
+    pub backup_before_use: Patch<bool>,
 }
 
 impl MoreSettings {
     /// Combines these settings with the released ones into one request body.
+    pub fn into_body<T>(self, base: T) -> SettingsBody<T> {
+        let extension = BackupBeforeUsePatch(self.backup_before_use.clone());
+        Extended { base: self.into_request(base), extension }
+    }
+
+    /// Like [`Self::into_body`], but without `backup_before_use`.
     pub fn into_request<T>(self, base: T) -> SettingsRequest<T> {
         let extension = PreferredZonePatch(self.preferred_zone.clone());
         Extended { base: self.extend(base), extension }

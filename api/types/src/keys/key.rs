@@ -79,6 +79,10 @@ pub struct Key {
     /// in full. Only `show_key` returns them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// `false` while a version of the key waits for a backup and cannot be used. Present only with the cluster
+    /// setting `backup_before_use`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
     /// Whether requests to destroy the key are rejected.
@@ -376,6 +380,10 @@ pub struct Version {
     /// copy of the Raft log. Only included when a key's versions are listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposed_at: Option<Time>,
+    /// `false` while the version waits for a backup and cannot be used. Present only with the cluster
+    /// setting `backup_before_use`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<bool>,
     /// When the version's imported key material is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,

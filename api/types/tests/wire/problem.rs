@@ -13,7 +13,7 @@ fn every_code_has_its_status_and_round_trips() {
         assert_eq!(code.as_str().parse(), Ok(code));
         assert_eq!(code.is_retryable(), [429, 503].contains(&code.status()));
     }
-    assert_eq!(Code::ALL.len(), 31);
+    assert_eq!(Code::ALL.len(), 32);
 }
 
 #[test]

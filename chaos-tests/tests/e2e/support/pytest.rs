@@ -37,7 +37,11 @@ pub(crate) async fn pytest_in(
     file: &str,
     options: &ClusterOptions,
 ) {
-    let cluster = DevCluster::start(options).await;
+    pytest_on(&DevCluster::start(options).await, interpreter, protocol, file);
+}
+
+/// Like [`pytest_in`], against a cluster that the caller has prepared.
+pub(crate) fn pytest_on(cluster: &DevCluster, interpreter: &str, protocol: &str, file: &str) {
     let script = r#". "$0/env" && . "$0/vault.env" && . "$0/aws.env" && exec "$1" -B -m pytest -p no:cacheprovider -q --tb=short "$2""#;
     let python = tool(interpreter);
     let mut tests = Command::new("sh");

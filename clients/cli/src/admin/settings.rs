@@ -77,6 +77,10 @@ pub struct SetSettings {
     /// The zone to which the leadership returns when a voter there is healthy; or `none`
     #[arg(long, value_name = "ZONE")]
     preferred_zone: Option<String>,
+    /// Whether new key material is unusable until it is backed up. Turning this on needs a recovery
+    /// kit, and a bucket or a folder that all nodes share
+    #[arg(long, value_name = "BOOL")]
+    backup_before_use: Option<bool>,
     /// Whether new keys may be exportable in plaintext, as KMIP objects are by default
     #[arg(long, value_parser = one_of!(PlaintextExport))]
     plaintext_export: Option<PlaintextExport>,
@@ -139,6 +143,7 @@ impl SetSettings {
             Some("none") => Patch::Clear,
             zone => zone.map(str::to_owned).into(),
         };
+        more.backup_before_use = self.backup_before_use.into();
         more.kmip.ecb = self.kmip_ecb.into();
         more.kmip.process_compromised = self.kmip_process_compromised.into();
         more
@@ -231,6 +236,7 @@ fn table(settings: &Settings) -> Page {
             ("plaintext_export", or_dash(settings.plaintext_export)),
             ("kmip.ecb", or_dash(settings.kmip.map(|it| it.ecb))),
             ("kmip.process_compromised", or_dash(settings.kmip.map(|it| it.process_compromised))),
+            ("backup_before_use", settings.backup_before_use.to_string()),
         ]),
     )
 }

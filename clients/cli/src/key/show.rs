@@ -8,14 +8,25 @@ use std::io::IsTerminal;
 use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versions};
 
 use crate::admin::node::NodeDirectory;
-use crate::display::output::{facts, or_dash, rows};
+use crate::display::output::{facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
 use crate::display::remains;
 use crate::{CliError, GlobalOptions};
 
 pub(super) fn key(global: &GlobalOptions, key: &Key) -> Result<(), CliError> {
     super::jwks::warn(key);
+    explain_late_backup(key.backed_up);
     global.show(key, page)
+}
+
+/// Tells the user what `backed_up: false` means for a key or a CA.
+pub(crate) fn explain_late_backup(backed_up: Option<bool>) {
+    if backed_up == Some(false) {
+        notice(
+            "the new key material is not backed up yet, so `backup_before_use` keeps it out of use. \
+             The change completes by itself when the backup catches up: see `strongroom status`",
+        );
+    }
 }
 
 pub(super) fn version(global: &GlobalOptions, version: &Version) -> Result<(), CliError> {
@@ -23,6 +34,9 @@ pub(super) fn version(global: &GlobalOptions, version: &Version) -> Result<(), C
 }
 
 pub(super) fn versions(global: &GlobalOptions, versions: Vec<Version>) -> Result<(), CliError> {
+    for version in versions.iter().filter(|version| version.backed_up == Some(false)) {
+        notice(format!("version {} cannot be used until it is backed up", version.version));
+    }
     global.show(&Versions { versions, next_page_token: None }, |all| versions_table(&all.versions))
 }
 
@@ -42,6 +56,7 @@ pub(super) async fn by_name(
     name: &str,
 ) -> Result<(), CliError> {
     let key = client.key(name).await?;
+    explain_late_backup(key.backed_up);
     let ids = key.remains.iter().flat_map(|remains| remains.kept_by.iter().chain(&remains.unknown));
     let ids: Vec<_> = ids.copied().collect();
     let nodes = NodeDirectory::for_nodes(client, &ids).await;
@@ -133,6 +148,7 @@ fn details(key: &Key, nodes: &NodeDirectory) -> Vec<(&'static str, Option<String
         ("former name", key.former_name.clone()),
         ("name released", key.name_released.then(|| "yes, a new key may take it".to_owned())),
         ("warnings", (!key.warnings.is_empty()).then(|| key.warnings.join("\n"))),
+        ("backed up", text(key.backed_up)),
     ]
 }
 

@@ -157,6 +157,7 @@ impl Search<'_> {
             Some(versions) => versions
                 .iter()
                 .filter(|version| matches!(version.state, Enabled | Suspended | Deactivated))
+                .filter(|version| version.backed_up != Some(false))
                 .map(|version| version.version)
                 .collect(),
             // A grant cannot include `list_versions`. The cluster still rejects an unusable version.

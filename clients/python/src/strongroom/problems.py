@@ -28,6 +28,7 @@ __all__ = [
     "Malformed",
     "MethodNotAllowed",
     "NoLeader",
+    "NotBackedUp",
     "NotFound",
     "OutcomeUnknown",
     "Problem",
@@ -298,6 +299,12 @@ class IssuerUnavailable(Problem):
     """503: the issuer cannot check the credential now."""
 
     code = "issuer_unavailable"
+
+
+class NotBackedUp(Problem):
+    """503: the key material is not backed up yet, and the setting `backup_before_use` is on."""
+
+    code = "not_backed_up"
 
 
 class StorageFull(Problem):

@@ -138,7 +138,7 @@ impl Client {
         patch: &SettingsPatch,
         more: wire::MoreSettings,
     ) -> Result<Settings, Error> {
-        let body = more.into_request(patch);
+        let body = more.into_body(patch);
         let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(&body)?;
         Ok(self.call(request).await?.value)
     }

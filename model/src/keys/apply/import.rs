@@ -40,6 +40,8 @@ impl ApplyContext<'_> {
             self.delete_material(key.id, &mut stored)?;
             stored.lifecycle_mut().refresh_state();
             self.save_version(&key, stored)?;
+            // The caller wants the key to stop working, which a later promotion would undo.
+            self.cancel_promotions(key.id)?;
             key.lifecycle.awaits_import = true;
             key.lifecycle_mut().refresh_state();
         }
@@ -69,8 +71,8 @@ impl ApplyContext<'_> {
             let edit = imported.expires_at.map_or(Edit::Clear, Edit::Set);
             postpone("material_expires_at", edit, &mut expires_at)?;
         } else {
-            self.register_material(key.id, *version, wrapped)?;
             stored.wrapped = Some(wrapped.clone());
+            self.register_material(key.id, &mut stored)?;
             stored.lifecycle_mut().refresh_state();
         }
         stored.imported = Some(ImportMetadata { expires_at, ..*imported });
@@ -123,11 +125,9 @@ impl ApplyContext<'_> {
         extensions.follows_vault_from = it.key.lifecycle.extensions.follows_vault_from;
         extensions.has_made_hmacs |= it.key.lifecycle.extensions.has_made_hmacs;
         extensions.has_xks_ciphertexts |= it.key.lifecycle.extensions.has_xks_ciphertexts;
-        key.make_primary(it.key.primary.max(if existing == 0 {
-            Version::FIRST
-        } else {
-            key.primary
-        }));
+        let keeps_primary = existing > 0
+            && (it.key.primary <= key.primary || self.defer_promotion(&key, it.key.primary)?);
+        key.make_primary(if keeps_primary { key.primary } else { it.key.primary });
         let primary = self.load_version(&key, key.primary)?;
         key.lifecycle.awaits_import =
             primary.wrapped.is_none() && primary.state.destroyed_at().is_none();

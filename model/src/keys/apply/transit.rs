@@ -57,7 +57,14 @@ impl ApplyContext<'_> {
         }
         if let Some(last) = it.versions.last() {
             key.lifecycle.latest = Some(last.version);
-            key.make_primary(last.version);
+            // A migration can take the old primary version out of use in the same step.
+            let minimums =
+                [it.life.decrypt_from.value(), it.life.protect_from.value(), it.destroy_before];
+            let can_serve =
+                it.new.is_none() && minimums.iter().all(|min| *min <= Some(key.primary));
+            if !(can_serve && self.defer_promotion(&key, last.version)?) {
+                key.make_primary(last.version);
+            }
             key.schedule_rotation(self.now);
         }
         let key = self.save_key(key)?;
@@ -79,7 +86,8 @@ impl ApplyContext<'_> {
         }
         // Vault counts the rotation period from the creation of the newest version.
         let mut key = self.load_key(key.id)?;
-        key.schedule_rotation(self.load_version(&key, key.primary)?.created_at);
+        let newest = it.versions.last().map_or(key.primary, |last| last.version);
+        key.schedule_rotation(self.load_version(&key, newest)?.created_at);
         self.save_key_with_receipt(key)
     }
 }

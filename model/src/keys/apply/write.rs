@@ -49,36 +49,41 @@ impl ApplyContext<'_> {
         mut key: Key,
         next: KeyVersion,
     ) -> Result<Receipt, ApplyError> {
-        if key.primary != key.latest() {
-            key.lifecycle.retirement.not_before = self.now;
-        }
-        key.lifecycle.latest = self.supports_lifecycle()?.then_some(next.version);
-        key.make_primary(next.version);
-        self.note_new_version(&mut key, next.version)?;
+        let version = next.version;
         self.add_version(key.id, next)?;
+        if !self.defer_promotion(&key, version)? {
+            if key.primary != key.latest() {
+                key.lifecycle.retirement.not_before = self.now;
+            }
+            key.make_primary(version);
+        }
+        key.lifecycle.latest = self.supports_lifecycle()?.then_some(version);
+        self.note_new_version(&mut key, version)?;
         key.schedule_rotation(self.now);
         self.save_key_with_receipt(key)
     }
 
-    pub(crate) fn add_version(&mut self, id: KeyId, new: KeyVersion) -> Result<(), ApplyError> {
-        if let Some(wrapped) = &new.wrapped {
-            self.register_material(id, new.version, wrapped)?;
-        }
+    pub(crate) fn add_version(&mut self, id: KeyId, mut new: KeyVersion) -> Result<(), ApplyError> {
+        self.register_material(id, &mut new)?;
         self.put_version(id, None, &KeyVersion { revision: self.revision, ..new });
         Ok(())
     }
 
+    /// Accounts for the material that a version has just received. All new material passes through
+    /// here. The caller must store the version.
     pub(crate) fn register_material(
         &mut self,
         id: KeyId,
-        version: Version,
-        wrapped: &WrappedMaterial,
+        stored: &mut KeyVersion,
     ) -> Result<(), ApplyError> {
+        stored.awaits_backup = None;
+        let Some(wrapped) = &stored.wrapped else { return Ok(()) };
         let active = self.cluster()?.active_epoch;
         if wrapped.epoch != active {
             return Err(Reject::StaleEpoch { active }.into());
         }
-        self.update_epoch_index(active, id, version, EpochIndexUpdate::Add)?;
+        stored.awaits_backup = self.queue_for_backup(id, stored.version)?;
+        self.update_epoch_index(active, id, stored.version, EpochIndexUpdate::Add)?;
         self.count_wraps(active, WrapCounts { all: 1, moved: 0 })
     }
 
@@ -90,6 +95,7 @@ impl ApplyContext<'_> {
         if let Some(wrapped) = stored.wrapped.take() {
             self.update_epoch_index(wrapped.epoch, id, stored.version, EpochIndexUpdate::Remove)?;
             self.unmark_exposed(id, stored.version)?;
+            self.unqueue_for_backup(id, stored)?;
             if self.supports_lifecycle()? {
                 self.record_deletion(id)?;
             }
@@ -166,7 +172,7 @@ impl ApplyContext<'_> {
                 if successor <= key.primary && key.state.kind().allows(Operation::Maintain) =>
             {
                 let replaced_at = match read(&self.draft, &at::staged(key.id, successor))? {
-                    Some(Staging::Promoted { at }) => at,
+                    Some(Staging::Promoted { at } | Staging::Released { at, .. }) => at,
                     Some(Staging::Waiting) | None => self.load_version(key, successor)?.created_at,
                 };
                 Ok(Some(replaced_at.max(retirement.not_before).plus(after)))
@@ -187,6 +193,10 @@ impl ApplyContext<'_> {
         ];
         for (kind, when) in queues {
             self.requeue(kind, (key.id, WHOLE_KEY), before.as_ref().and_then(when), when(key));
+        }
+        // Automatic rotation pauses, or it would add versions for as long as backups fail.
+        if key.rotates_at().is_some() && crate::view::key_awaits_backup(&self.draft, key.id)? {
+            self.requeue(ScheduledAction::Rotate, (key.id, WHOLE_KEY), key.rotates_at(), None);
         }
         self.count_key(before.as_ref(), key)?;
         match (before.as_ref().is_some_and(Key::is_published), key.is_published()) {

@@ -116,6 +116,7 @@ impl CallerRequests {
             return Err(Error::Internal("the change is outside the scope of its permit".into()));
         }
         let change_name = change.name();
+        let adds_material = change.adds_material();
         let subject = change.subject(&|node| self.local.node_label(node));
         let command = Command {
             at: self.local.now(),
@@ -128,7 +129,7 @@ impl CallerRequests {
         request.progress.approval.audit_details.clear();
         let known = Box::pin(self.check_guards(request, &mut authorization, &command)).await?;
         let Authorization { caller, read_set, term, .. } = authorization;
-        let submitted = match known {
+        let mut submitted = match known {
             Some((outcome, index)) => outcome.map(|it| to_response(it, index)),
             None => self.submit(request, (&caller, read_set, term), command).await?,
         };
@@ -137,6 +138,9 @@ impl CallerRequests {
             let request_id = &*request.request_id;
             let operation = request.operation;
             info!(change = change_name, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
+        }
+        if adds_material && let Ok(response) = &mut submitted {
+            self.local.await_new_material(response, request.deadline).await?;
         }
         Ok(submitted)
     }
@@ -180,6 +184,7 @@ impl CallerRequests {
                 request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
             command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
         }
+        let _admitted = self.system.admit_material(&command.change, request.deadline).await?;
         let mut has_synced = false;
         loop {
             if request.dry_run {

@@ -29,17 +29,20 @@ pub(super) async fn digest_of(
         format => format,
     };
     let digest = if key.purpose == Purpose::PublicOnly {
-        crypto::sha256(&public_key_bytes(session, (&key.name, key.algorithm), format).await?)
+        let public_key = public_key_bytes(session, (&key.name, key.algorithm), format).await;
+        public_key.map(|bytes| crypto::sha256(&bytes))
     } else {
         let is_traditional = key.algorithm.has_public_key() && format != key_format::PKCS8;
-        match session.call(&ShowDigest { name: key.name.clone(), is_traditional }).await {
-            Ok(digest) => digest,
-            // An approval rule can still forbid it. The other attributes do not depend on the HSM.
-            Err(Failure { reason: Reason::PermissionDenied | Reason::HsmUnavailable, .. }) => {
-                return Ok(None);
-            }
-            Err(failure) => return Err(failure),
-        }
+        session.call(&ShowDigest { name: key.name.clone(), is_traditional }).await
+    };
+    let digest = match digest {
+        Ok(digest) => digest,
+        // An approval rule can still forbid it. The other attributes do not need the material.
+        Err(Failure {
+            reason: Reason::PermissionDenied | Reason::HsmUnavailable | Reason::NotBackedUp,
+            ..
+        }) => return Ok(None),
+        Err(failure) => return Err(failure),
     };
     Ok(Some(Attribute::standard(tag::DIGEST.structure([
         tag::HASHING_ALGORITHM.enumeration(hash::SHA256),

@@ -56,13 +56,17 @@ async fn export_public(call: &Call<'_>, selected: Versions) -> HandlerResult {
         )));
     }
     let selected = if selected == Versions::Latest { Versions::One(key.primary) } else { selected };
-    let versions: Vec<_> = shown
+    let mut versions: Vec<_> = shown
         .versions
         .iter()
         .filter(|entry| [Versions::All, Versions::One(entry.version)].contains(&selected))
         .collect();
     if versions.is_empty() {
         return Err(VaultError::rejected("version does not exist or cannot be found"));
+    }
+    versions.retain(|entry| !entry.awaits_backup);
+    if versions.is_empty() {
+        return Err(Error::NotBackedUp.into());
     }
     if versions.iter().all(|entry| entry.public_key.is_empty()) {
         return Err(Error::Forbidden.into());

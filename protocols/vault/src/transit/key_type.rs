@@ -149,8 +149,10 @@ pub(crate) fn describe(TransitKey { key, versions }: &TransitKey) -> Value {
     if family == Family::Hmac {
         data["key_size"] = transit.mac_key_bytes.unwrap_or(key.algorithm.material().bytes).into();
     } else {
+        // Clients parse the public key of every listed version.
         data["keys"] = versions
             .iter()
+            .filter(|entry| !entry.awaits_backup)
             .map(|entry| (entry.version.to_string(), describe_version(key, entry)))
             .collect();
     }

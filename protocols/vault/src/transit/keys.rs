@@ -173,5 +173,11 @@ pub(crate) async fn trim(call: &Call<'_>) -> HandlerResult {
 async fn changed(call: &Call<'_>, key: Key) -> HandlerResult {
     let mut versions = show(call, &key.name).await.map(|shown| shown.versions).unwrap_or_default();
     versions.retain(|entry| entry.version <= key.latest());
-    Ok(Reply::data(describe(&TransitKey { key, versions })))
+    let is_late = versions.iter().any(|entry| entry.awaits_backup);
+    let reply = Reply::data(describe(&TransitKey { key, versions }));
+    Ok(if is_late {
+        reply.with_warning("the new key material cannot be used until it is backed up")
+    } else {
+        reply
+    })
 }

@@ -58,6 +58,12 @@ fn load_ca_key(records: &dyn Records, id: KeyId) -> Result<Key, Error> {
     view::key_by_id(records, id)?.ok_or_else(|| Error::Internal("a CA has no key".into()))
 }
 
+/// Fails while a version of a CA's key waits for a backup. Others must not trust its certificate or
+/// sign its request before that.
+fn check_backed_up(records: &dyn Records, key: KeyId, version: Version) -> Result<(), Error> {
+    Ok(view::version(records, key, version)?.map_or(Ok(()), |stored| stored.check_backed_up())?)
+}
+
 /// Returns a version of a CA's key for work that has no caller, such as signing a CRL. Returns
 /// `None` if the key or the version is disabled. A compromised key still signs the list that revokes
 /// its certificates.
@@ -71,11 +77,5 @@ fn enabled_version(
     };
     let stored = view::version(records, id, version)?
         .filter(|stored| works(key.state) && works(stored.state));
-    let wrapped = stored.and_then(|stored| stored.wrapped);
-    Ok(wrapped.map(|wrapped| UsableVersion {
-        key: Arc::new(key),
-        version,
-        wrapped,
-        is_compromised: false,
-    }))
+    stored.map(|stored| UsableVersion::new(Arc::new(key), stored)).transpose()
 }

@@ -4,15 +4,13 @@
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use model::{LIFECYCLE_FORMAT, Reject, view};
+use model::{LIFECYCLE_FORMAT, LINEAGE_KEY_NAME, Reject, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
 use pipeline::{CreateSystemKey, Error, active_epoch, state_format};
 use tokio::time::Instant;
 use wrapping::{KeyBinding, internal};
 
 use super::{KeyService, NewKey};
-
-const NAME: &str = "lineage";
 
 /// The unwrapped internal root key, from which a separate subkey is derived for each purpose.
 pub(super) struct LineageKey(Key);
@@ -53,11 +51,12 @@ impl KeyService {
     pub(super) async fn ensure_lineage_key(&self, deadline: Instant) -> Result<(), Error> {
         let missing = self.local.read(|view| {
             let is_supported = state_format(view)? >= LIFECYCLE_FORMAT;
-            let is_missing = is_supported && view::key(view, &Namespace::system(), NAME)?.is_none();
+            let is_missing =
+                is_supported && view::key(view, &Namespace::system(), LINEAGE_KEY_NAME)?.is_none();
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
         let Some(epoch) = missing else { return Ok(()) };
-        let name = KeyName::new(NAME).expect("the lineage key has a valid name");
+        let name = KeyName::new(LINEAGE_KEY_NAME).expect("the lineage key has a valid name");
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
         let new = NewKey { deletion_protection: true, ..plain };
         let id = self.local.environment().random_key_id()?;
@@ -70,7 +69,8 @@ impl KeyService {
 
     pub(super) async fn lineage_key(&self, deadline: Instant) -> Result<LineageKey, Error> {
         self.ensure_lineage_key(deadline).await?;
-        let key = self.local.read(|view| view::key(view, &Namespace::system(), NAME))?;
+        let key =
+            self.local.read(|view| view::key(view, &Namespace::system(), LINEAGE_KEY_NAME))?;
         let too_old = || {
             Error::WrongState(
                 format!(
@@ -87,7 +87,9 @@ impl KeyService {
     pub(super) async fn unwrap_system_key(&self, key: &model::Key) -> Result<Key, Error> {
         self.unwrapper.check()?;
         let stored = self.local.read(|view| view::version(view, key.id, key.primary))?;
-        let wrapped = stored.and_then(|stored| stored.wrapped).ok_or(Error::Cryptographic)?;
+        let stored = stored.ok_or(Error::Cryptographic)?;
+        stored.check_backed_up()?;
+        let wrapped = stored.wrapped.ok_or(Error::Cryptographic)?;
         let binding = KeyBinding::for_version(self.local.lineage(), key, key.primary);
         Ok(Key::new(key.algorithm, self.unwrapper.unwrap(&binding, &wrapped).await?))
     }

@@ -33,7 +33,7 @@ fn put(caller: &Caller<'_>, new: PutProfile) -> Result<(), Error> {
     caller.send(&requests::PutProfile { ca: name("a"), profile: name("web"), new }).map(drop)
 }
 
-fn create_ca(node: &TestNode) -> Caller<'_> {
+pub(crate) fn create_ca(node: &TestNode) -> Caller<'_> {
     let root = node.root();
     let new = CreateCa { name: "a".into(), subject: "CN=A".into(), ..CreateCa::default() };
     root.send(&requests::CreateCa { new }).unwrap();
@@ -62,7 +62,7 @@ fn sign(caller: &Caller<'_>, csr: String, ttl: Option<Span>) -> Result<IssuedCer
     caller.send(&requests::IssueCertificate { ca: name("a"), profile: name("web"), order })
 }
 
-fn sign_one(caller: &Caller<'_>) -> Result<IssuedCertificate, Error> {
+pub(crate) fn sign_one(caller: &Caller<'_>) -> Result<IssuedCertificate, Error> {
     sign(caller, csr(Some("www.shop.example"), Vec::new()), None)
 }
 

@@ -13,7 +13,7 @@ use crate::support::{DAY, HOUR, KeyRequests, start_node};
 
 /// Creates a caller who may export keys. No role allows that, and admins cannot grant it to their
 /// own tokens, so a second admin writes the policy.
-fn exporter(node: &TestNode) -> Caller<'_> {
+pub(crate) fn exporter(node: &TestNode) -> Caller<'_> {
     let [admin, exporter] = [Admin, User].map(|role| node.root().create_token(&[role]).unwrap());
     let id = exporter.id();
     let text = format!(
@@ -52,7 +52,7 @@ fn import(root: &Caller<'_>, material: &[u8]) -> Result<KeyDetails, Error> {
     root.send(&prepare_import(root, material)).map(|imported| imported.value)
 }
 
-fn export_request(key: &str, version: Option<Version>) -> requests::ExportKey {
+pub(crate) fn export_request(key: &str, version: Option<Version>) -> requests::ExportKey {
     let item =
         ExportItem { version, format: None, accept_compromised: false, is_transit_mac_key: false };
     requests::ExportKey { name: key_name(key), item, recipient: None, under: None }

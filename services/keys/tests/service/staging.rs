@@ -9,7 +9,7 @@ use service_fixture::{Caller, Outcome, key_name, new_key, wait_until};
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
 use crate::uses::sign_item;
 
-fn published_key() -> NewKey {
+pub(crate) fn published_key() -> NewKey {
     let labels = [(Label::name("jwks").unwrap(), Label::value("true").unwrap())].into();
     NewKey { algorithm: Algorithm::Ed25519, purpose: Purpose::SignVerify, labels, ..new_key("k") }
 }

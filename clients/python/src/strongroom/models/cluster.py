@@ -225,6 +225,35 @@ class Succession:
 
 
 @dataclass(frozen=True, slots=True)
+class ContinuousBackup:
+    """How far the full backups and their increments are complete."""
+
+    index: int
+    """The last log entry that is stored."""
+    lag_seconds: int
+    """The age of the oldest change to keys or access that is not stored, or 0."""
+    recoverable: bool
+    """Whether a recovery kit can open the newest stored state."""
+    in_bucket: bool
+    increments: int
+    """The number of increments since the last full backup."""
+    complete_at: datetime | None = None
+    writer: int | None = None
+    """The node that writes the increments."""
+    destination: str | None = None
+    failure: str | None = None
+    """Why the last attempt failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignBackups:
+    """The backups of other clusters in one node's folder."""
+
+    node: int
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
 class BackupStatus:
     """The scheduled backups."""
 
@@ -239,6 +268,8 @@ class BackupStatus:
     """The node that is making a backup now."""
     failure: str | None = None
     """Why the last attempt failed."""
+    continuous: ContinuousBackup | None = None
+    foreign: list[ForeignBackups] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

@@ -149,6 +149,8 @@ class Key:
     """Whether a new key may take this key's name."""
     former_name: str | None = None
     """The name that this key had until another key took it."""
+    backed_up: bool | None = None
+    """`False` while a version waits for a backup. `None` without the setting `backup_before_use`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +169,8 @@ class Version:
     compromised: Compromise | None = None
     usage: Usage = field(default=Usage(), compare=False)
     last_used_at: datetime | None = field(default=None, compare=False)
+    backed_up: bool | None = None
+    """`False` while the version waits for a backup. `None` without the setting `backup_before_use`."""
 
 
 @dataclass(frozen=True, slots=True)

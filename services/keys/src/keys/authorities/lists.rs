@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::signer::first_certificate;
-use super::{enabled_version, load_ca, load_ca_key};
+use super::{check_backed_up, enabled_version, load_ca, load_ca_key};
 use crate::keys::{KeyService, check};
 
 const VALIDITY: Span = Span::from_hours(24);
@@ -79,7 +79,9 @@ impl KeyService {
     ) -> Result<Arc<[u8]>, Error> {
         let (id, needed) = self.local.read(|view| {
             let key = load_ca_key(view, load_ca(view, namespace, name)?.key)?;
-            let id = (key.id, version.unwrap_or(key.primary));
+            let version = version.unwrap_or(key.primary);
+            check_backed_up(view, key.id, version)?;
+            let id = (key.id, version);
             Ok::<_, Error>((id, load_issuing_key(view, id)?.revocations))
         })?;
         let deadline = Instant::now() + FETCH_WAIT;
@@ -143,8 +145,10 @@ impl KeyService {
 
     async fn publish_list(&self, id @ (_, version): (KeyId, Version)) -> Result<(), Error> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
-        let Some(usable) = self.local.read(|view| enabled_version(view, id))? else {
-            return Ok(());
+        let usable = match self.local.read(|view| enabled_version(view, id)) {
+            Ok(Some(usable)) => usable,
+            Ok(None) | Err(Error::NotBackedUp) => return Ok(()),
+            Err(error) => return Err(error),
         };
         let material = self.ca_material(&usable, deadline).await?;
         let (mut source, ca, log_time) = self.local.read(|view| {

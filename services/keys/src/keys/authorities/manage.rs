@@ -20,8 +20,9 @@ use wrapping::KeyBinding;
 
 use super::issue::{chain_pem, signed_details};
 use super::signer::Signer;
-use super::{load_ca, load_ca_key};
+use super::{check_backed_up, load_ca, load_ca_key};
 use crate::keys::management::change::handle_rejection;
+use crate::keys::management::read::backup_status;
 use crate::keys::operations::certificates::certified_version;
 use crate::keys::{KeyService, NewKey, check, load_key};
 
@@ -180,6 +181,7 @@ impl KeyService {
                 view::issuing_keys(authz, &ca.key.0)?.pop().filter(|key| !key.csr.is_empty());
             let message = "only a CA that was created with `external` has a certificate request";
             let newest = newest.ok_or_else(|| Error::WrongState(message.into()))?;
+            check_backed_up(authz, ca.key, newest.version)?;
             Ok(messages::CaCsr { csr: newest.csr, version: newest.version.0 })
         };
         self.requests.read::<ReadKeys, _>(request, read).await
@@ -194,7 +196,9 @@ impl KeyService {
     ) -> Result<Vec<u8>, Error> {
         self.local.read(|view| {
             let key = load_ca_key(view, load_ca(view, namespace, name)?.key)?;
-            let chain = view::chain(view, key.id, version.unwrap_or(key.primary))?;
+            let version = version.unwrap_or(key.primary);
+            check_backed_up(view, key.id, version)?;
+            let chain = view::chain(view, key.id, version)?;
             chain.ok_or_else(|| Error::NotFound("the CA's certificate".into()))
         })
     }
@@ -361,8 +365,12 @@ fn describe(
     ca: CertificateAuthority,
 ) -> Result<messages::CertificateAuthority, Error> {
     let key = load_ca_key(records, ca.key)?;
-    let chain =
-        view::chain(records, key.id, key.primary)?.map(|der| chain_pem(&der)).transpose()?;
+    let chain = match check_backed_up(records, key.id, key.primary) {
+        Ok(()) => view::chain(records, key.id, key.primary)?,
+        Err(Error::NotBackedUp) => None,
+        Err(error) => return Err(error),
+    };
+    let chain = chain.map(|der| chain_pem(&der)).transpose()?;
     let not_after =
         view::issuing_key(records, key.id, key.primary)?.and_then(|found| found.not_after);
     Ok(messages::CertificateAuthority {
@@ -385,6 +393,7 @@ fn describe(
         chain,
         not_after: not_after.map(|at| values::Time(at.0)),
         versions: Vec::new(),
+        backed_up: backup_status(records, view::key_awaits_backup(records, key.id)?)?,
         created_at: values::Time(ca.created_at.0),
         revision: ca.revision.0,
     })

@@ -87,9 +87,11 @@ impl KeyService {
             let shared_key = Arc::new(key.clone());
             let versions = (1..=latest).map(Version).map(|version| {
                 authz.require_key_use(Right::BackUpKey, &shared_key, version, &[])?;
-                load_version(authz, &key, version)
+                let stored = load_version(authz, &key, version)?;
+                stored.check_backed_up()?;
+                Ok(stored)
             });
-            Ok((versions.collect::<Result<Vec<_>, _>>()?, key))
+            Ok((versions.collect::<Result<Vec<_>, Error>>()?, key))
         };
         let deadline = request.deadline;
         let compute = |permit: Permit<ExportKeys>, (versions, key): (Vec<KeyVersion>, Key)| async move {
@@ -145,13 +147,9 @@ impl KeyService {
         for mut stored in stored {
             let version = stored.version;
             let mut length = 0;
-            if let Some(wrapped) = stored.wrapped.take() {
-                let usable = UsableVersion {
-                    key: Arc::clone(&shared),
-                    version,
-                    wrapped,
-                    is_compromised: false,
-                };
+            if stored.wrapped.is_some() {
+                let usable = UsableVersion::new(Arc::clone(&shared), stored.clone())?;
+                stored.wrapped = None;
                 length = materials.push_mut(key_access.unwrap_in_hsm(&usable).await?).len();
             }
             versions.push((stored, local.read(|view| view::usage(view, key.id, version))?, length));
@@ -313,6 +311,7 @@ fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>, Key
         && key.labels.iter().all(is_label)
         && key.lifecycle.extensions.name == NameStatus::Held
         && key.protect_from() <= key.primary
+        && versions.iter().all(|(stored, ..)| stored.awaits_backup.is_none())
         && key
             .lifecycle
             .jitter

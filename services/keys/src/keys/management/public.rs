@@ -84,7 +84,10 @@ pub(super) fn public(key: &Key, stored: &KeyVersion, now: Time) -> Result<Public
     let version = stored.version;
     let wrapped = stored.wrapped.as_ref().filter(|_| state.allows(Operation::ShowPublicKey));
     let error = || Error::wrong_version_state(version, state);
-    let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(error)?)?.raw().to_vec();
+    let wrapped = wrapped.ok_or_else(error)?;
+    // Others would encrypt to the public key, or come to trust it.
+    stored.check_backed_up()?;
+    let raw = wrapping::public_key(key.algorithm, wrapped)?.raw().to_vec();
     let Key { algorithm, purpose, .. } = *key;
     Ok(PublicVersion {
         key: key.name.clone(),

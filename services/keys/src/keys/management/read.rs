@@ -30,6 +30,9 @@ pub struct KeyDetails {
     /// Problems that the key's owner should correct. Set only by `show_key`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// Whether every version is backed up. `None` without the setting `backup_before_use`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<bool>,
 }
 
 /// A key version's metadata and usage counters.
@@ -43,6 +46,9 @@ pub struct VersionDetails {
     /// Whether the cluster is known to have created the version by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
+    /// Whether the version is backed up. `None` without the setting `backup_before_use`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<bool>,
 }
 
 impl KeyDetails {
@@ -58,6 +64,7 @@ impl KeyDetails {
         let aliases = view::alias_names(records, key.id)?;
         let tags = view::tags(records, key.id)?;
         let warnings = Vec::new();
+        let backed_up = backup_status(records, view::key_awaits_backup(records, key.id)?)?;
         Ok(Self {
             key,
             usage,
@@ -67,6 +74,7 @@ impl KeyDetails {
             aliases,
             tags,
             warnings,
+            backed_up,
         })
     }
 }
@@ -128,6 +136,7 @@ impl KeyService {
                 let usage = view::usage(authz, key.id, version.version)?;
                 let is_automatic = view::is_automatic_version(authz, key.id, version.version)?;
                 Ok(VersionDetails {
+                    backed_up: backup_status(authz, version.awaits_backup.is_some())?,
                     version: version.without_material(),
                     usage,
                     exposed_at,
@@ -152,9 +161,20 @@ impl KeyService {
     ) -> Result<ChangeResponse<VersionDetails>, Error> {
         response.try_map(|(key, version)| {
             let usage = self.local.read(|view| view::usage(view, key, version.version))?;
-            Ok(VersionDetails { version, usage, exposed_at: None, is_automatic: false })
+            let backed_up =
+                self.local.read(|view| backup_status(view, version.awaits_backup.is_some()))?;
+            Ok(VersionDetails { version, usage, exposed_at: None, is_automatic: false, backed_up })
         })
     }
+}
+
+/// Returns the `backed_up` field of a response. Without `backup_before_use`, the cluster does not
+/// track which material is backed up.
+pub(crate) fn backup_status(
+    records: &dyn Records,
+    is_pending: bool,
+) -> Result<Option<bool>, Error> {
+    Ok((is_pending || view::backup_before_use(records)?).then_some(!is_pending))
 }
 
 pub(crate) fn version_after(page: &Page) -> Result<Option<Version>, Error> {

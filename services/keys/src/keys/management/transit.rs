@@ -45,6 +45,9 @@ pub struct TransitVersion {
     pub created_at: Time,
     /// Empty unless the key has a public key that the caller may read.
     pub public_key: Vec<u8>,
+    /// Whether the version cannot be used until it is backed up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_backup: bool,
 }
 
 /// A change to a transit key's settings. A field with its default value changes nothing.
@@ -156,6 +159,7 @@ impl KeyService {
                         version: stored.version,
                         created_at: stored.created_at,
                         public_key,
+                        awaits_backup: stored.awaits_backup.is_some(),
                     });
                 }
             }

@@ -185,9 +185,10 @@ fn fetchable_version(
     let stored = load_version(authz, key, key.primary)?;
     let state = state_at(&stored, authz.now());
     authz.expire_at(stored.material_expires_at().filter(|at| *at > authz.now()));
-    let wrapped = stored.wrapped.filter(|_| is_fetchable(state));
-    let wrapped = wrapped.ok_or_else(|| Error::wrong_version_state(version, state))?;
-    Ok(UsableVersion { key: Arc::clone(key), version, wrapped, is_compromised: false })
+    if !is_fetchable(state) {
+        return Err(Error::wrong_version_state(version, state));
+    }
+    UsableVersion::new(Arc::clone(key), stored)
 }
 
 /// Fails unless the key's material may leave the cluster as `needed` describes.

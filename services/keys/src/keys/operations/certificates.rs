@@ -161,7 +161,10 @@ impl KeyService {
                 if chains.len() == page.size.min(CHAINS_PER_PAGE) {
                     return Ok((chains, Some(after.to_string())));
                 }
-                chains.push(StoredChain::new(version, &Chain::parse_der(&der).map_err(invalid)?));
+                if load_version(authz, &key, version)?.awaits_backup.is_none() {
+                    chains
+                        .push(StoredChain::new(version, &Chain::parse_der(&der).map_err(invalid)?));
+                }
                 after = version;
             }
             Ok((chains, None))

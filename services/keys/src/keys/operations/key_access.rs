@@ -101,7 +101,7 @@ impl KeyAccess<'_> {
         let KeyService { local, unwrapper, .. } = self.keys;
         self.check_deadline()?;
         let binding = KeyBinding::for_version(local.lineage(), &usable.key, usable.version);
-        let key = unwrapper.unwrap(&binding, &usable.wrapped).await;
+        let key = unwrapper.unwrap(&binding, usable.wrapped()).await;
         if let Err(Error::HsmUnavailable) = key
             && let Some(wrapped) = self.rewrapped(usable)?
         {
@@ -124,6 +124,6 @@ impl KeyAccess<'_> {
         let (key, version) = usable.id();
         let stored = self.keys.local.read(|view| view::version(view, key, version))?;
         let wrapped = stored.and_then(|stored| stored.wrapped);
-        Ok(wrapped.filter(|wrapped| wrapped.epoch != usable.wrapped.epoch))
+        Ok(wrapped.filter(|wrapped| wrapped.epoch != usable.wrapped().epoch))
     }
 }

@@ -18,11 +18,29 @@ use super::restrictions;
 pub struct UsableVersion {
     pub(crate) key: Arc<Key>,
     pub(crate) version: Version,
-    pub(crate) wrapped: WrappedMaterial,
+    /// Private, so that every version passes the check in [`Self::new`].
+    wrapped: WrappedMaterial,
     pub(crate) is_compromised: bool,
 }
 
 impl UsableVersion {
+    /// Fails if the version has no material, or if that waits for a backup.
+    pub(crate) fn new(key: Arc<Key>, stored: KeyVersion) -> Result<Self, Error> {
+        stored.check_backed_up()?;
+        let version = stored.version;
+        let missing = || Error::wrong_version_state(version, State::PendingImport);
+        Ok(Self {
+            key,
+            version,
+            wrapped: stored.wrapped.ok_or_else(missing)?,
+            is_compromised: false,
+        })
+    }
+
+    pub(crate) fn wrapped(&self) -> &WrappedMaterial {
+        &self.wrapped
+    }
+
     pub(crate) fn id(&self) -> (KeyId, Version) {
         (self.key.id, self.version)
     }
@@ -174,9 +192,7 @@ impl<'a> VersionFinder<'a> {
         if is_compromised {
             restrictions::check_compromised(self.authz)?;
         }
-        let missing = || Error::wrong_version_state(version, State::PendingImport);
-        let wrapped = stored.wrapped.ok_or_else(missing)?;
-        Ok(UsableVersion { key: Arc::clone(key), version, wrapped, is_compromised })
+        Ok(UsableVersion { is_compromised, ..UsableVersion::new(Arc::clone(key), stored)? })
     }
 }
 

@@ -1,0 +1,162 @@
+//! Tests that `backup_before_use` keeps new material inside the cluster until it is backed up.
+
+use std::thread;
+
+use gateway::{ClusterSettingsPatch, FetchOptions, NewKey, SignItem, requests};
+use model::view;
+use model_types::{Algorithm, Export, Namespace, Operation, Purpose, Version};
+use service_fixture::{Outcome, TestNode, first_page, key_name, name, new_key, wait_until};
+use values::certificates::{CreateCa, RollOverCa};
+
+use crate::authorities::{create_ca, sign_one};
+use crate::import_export::{export_request, exporter};
+use crate::staging::published_key;
+use crate::support::KeyRequests;
+use crate::uses::{process, protect, sign_item};
+
+/// Runs `request`, and reports a backup once it has added material.
+fn with_backup<T>(node: &TestNode, request: impl FnOnce() -> T) -> T {
+    let is_pending =
+        || !node.replica().read(|view| view::is_released_through(view, u64::MAX)).unwrap();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            wait_until("material is pending", &is_pending);
+            node.report_backup();
+        });
+        request()
+    })
+}
+
+#[test]
+fn a_change_waits_for_the_backup_and_shows_its_result() {
+    let node = TestNode::start();
+    node.require_backup_before_use();
+    let root = node.root();
+    let created = with_backup(&node, || root.create_key(new_key("k"))).unwrap();
+    assert_eq!(created.backed_up, Some(true));
+    let repeatable = root.if_match(created.key.revision.0).with_idempotency_key("once", "rotate");
+    let rotated = with_backup(&node, || repeatable.rotate("k")).unwrap();
+    assert_eq!((rotated.key.primary, rotated.backed_up), (Version(2), Some(true)));
+    assert_eq!(root.encrypt("k").unwrap().version, Version(2));
+    with_backup(&node, || root.if_match(rotated.key.revision.0).rotate("k")).unwrap();
+    assert_eq!(repeatable.rotate("k").unwrap().key, rotated.key);
+}
+
+#[test]
+fn a_late_key_of_any_purpose_does_nothing_until_it_is_backed_up() {
+    let node = TestNode::start();
+    let root = node.root();
+    let exporter = exporter(&node);
+    root.send(&requests::ShowBackupRecipient {}).unwrap();
+    node.require_backup_before_use();
+    let check = |key: &model::Key, code| {
+        let name = || key.name.clone();
+        protect(&root, key).assert_code(code);
+        exporter.send(&export_request(&key.name, None)).assert_code(code);
+        exporter.send(&requests::BackUpKey { name: name(), recipient: None }).assert_code(code);
+        exporter
+            .send(&requests::FetchObject { name: name(), options: FetchOptions::default() })
+            .assert_code(code);
+        if key.algorithm.has_public_key() {
+            root.send(&requests::ShowPublicKey { name: name(), version: None }).assert_code(code);
+        }
+    };
+    let create = |algorithm, purpose: Purpose| {
+        let mut new = NewKey::plain(key_name(purpose.as_str()), algorithm, purpose);
+        new.traits.export = Export::Plaintext;
+        let created = root.create_key(new).unwrap();
+        assert_eq!(created.backed_up, Some(false));
+        protect(&root.dry_run(), &created.key).assert_code("not_backed_up");
+        check(&created.key, "not_backed_up");
+        created.key
+    };
+    let kinds = [
+        (Algorithm::Aes256Gcm, Purpose::EncryptDecrypt),
+        (Algorithm::Aes256Raw, Purpose::Raw),
+        (Algorithm::Aes256Kwp, Purpose::Wrap),
+        (Algorithm::Ed25519, Purpose::SignVerify),
+        (Algorithm::HmacSha256, Purpose::Mac),
+        (Algorithm::HmacSha256, Purpose::Derive),
+        (Algorithm::X25519, Purpose::KeyAgreement),
+        (Algorithm::MlKem768, Purpose::Encapsulate),
+    ];
+    // Each creation waits for two seconds.
+    let keys = thread::scope(|scope| {
+        kinds
+            .map(|(algorithm, purpose)| scope.spawn(move || create(algorithm, purpose)))
+            .map(|thread| thread.join().unwrap())
+    });
+    node.report_backup();
+    for key in keys {
+        check(&key, "ok");
+    }
+}
+
+#[test]
+fn a_late_rotation_leaves_the_other_versions_working() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.create_key(published_key()).unwrap();
+    node.require_backup_before_use();
+    let rotated = root.rotate("k").unwrap();
+    assert_eq!((rotated.key.primary, rotated.backed_up), (Version(1), Some(false)));
+    let signed = protect(&root, &rotated.key).unwrap();
+    process(&root, &rotated.key, &signed, false).unwrap().unwrap();
+    let items = [1, 2].map(|version| SignItem { version: Some(Version(version)), ..sign_item() });
+    let results = root.send(&requests::Sign { name: key_name("k"), items: items.into() }).unwrap();
+    assert_eq!([results[0].code(), results[1].code()], ["ok", "not_backed_up"]);
+    let listed = root
+        .send(&requests::ListVersions { name: key_name("k"), page: first_page(9) })
+        .unwrap()
+        .value
+        .0;
+    assert_eq!([listed[0].backed_up, listed[1].backed_up], [Some(true), Some(false)]);
+    let published = || node.keys().published(&Namespace::default()).unwrap().len();
+    assert_eq!(published(), 1);
+    // This request creates the lineage key.
+    root.send(&requests::ShowBackupRecipient {}).assert_code("not_backed_up");
+    root.transition_version("k", 1, Operation::Suspend).unwrap();
+    protect(&root, &rotated.key).assert_code("wrong_state");
+
+    node.update_settings(ClusterSettingsPatch {
+        backup_before_use: Some(false),
+        ..ClusterSettingsPatch::default()
+    });
+    assert_eq!(protect(&root, &rotated.key).unwrap().version, Version(2));
+    assert_eq!(root.show_key("k").unwrap().backed_up, None);
+    assert_eq!(published(), 2);
+}
+
+#[test]
+fn a_late_ca_key_shows_no_certificate_or_request() {
+    let node = TestNode::start();
+    node.require_backup_before_use();
+    let root = with_backup(&node, || create_ca(&node));
+    let old_chain = sign_one(&root).unwrap().chain;
+    let new =
+        |ca: &str| CreateCa { name: ca.into(), subject: "CN=B".into(), ..CreateCa::default() };
+    let create = |new| root.send(&requests::CreateCa { new });
+    thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(create(new("root")).unwrap().value.chain, None));
+        scope.spawn(|| create(CreateCa { external: true, ..new("external") }).unwrap());
+        let rollover = requests::RollOverCa { ca: name("a"), options: RollOverCa { ttl: None } };
+        let ca = root.send(&rollover).unwrap().value;
+        assert_eq!((ca.version, ca.backed_up), (1, Some(false)));
+    });
+    let namespace = &Namespace::default();
+    let check = |code, chains| {
+        node.keys().ca_chain(namespace, &name("root"), None).assert_code(code);
+        node.keys().ca_chain(namespace, &name("a"), Some(Version(2))).assert_code(code);
+        root.send(&requests::ShowCaCsr { ca: name("external") }).assert_code(code);
+        let list = requests::ListCertificates { name: key_name("ca-a"), page: first_page(9) };
+        assert_eq!(root.send(&list).unwrap().value.0.len(), chains);
+    };
+    check("not_backed_up", 1);
+    node.block_on(node.keys().revocation_list((namespace, &name("root")), None))
+        .assert_code("not_backed_up");
+    create(CreateCa { parent: Some("root".into()), ..new("child") }).assert_code("not_backed_up");
+    assert_eq!(sign_one(&root).unwrap().chain, old_chain);
+    node.report_backup();
+    check("ok", 2);
+    assert_ne!(sign_one(&root).unwrap().chain, old_chain);
+}
