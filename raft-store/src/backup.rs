@@ -5,16 +5,19 @@
 //! everything that needs no key: checksums, file hash, record order, record count and digest. This
 //! detects corruption and truncation, but does not prove who made the backup.
 
+mod records;
+
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;
 
-use model::{Record, Records, StateReadError};
 use model_types::{ClusterId, Lineage};
 pub use wal::{Files, RealFiles};
 
+pub use self::records::BackupRecords;
 use crate::snapshots::{SnapshotFile, SnapshotIndex, SnapshotReader};
-use crate::state::{Layer, scan_start};
+use crate::state::Layer;
+pub use crate::state::StateDelta;
 use crate::storage::files::{BUFFER_BYTES, corruption_error};
 pub use crate::storage::files::{FileReader, FileWriter, publish};
 use crate::types::{SnapshotMeta, index_of, term_of};
@@ -47,36 +50,24 @@ fn verify(source: &mut dyn Read) -> io::Result<(BackupSummary, SnapshotMeta, Sna
     Ok((BackupSummary::new(&reader, &index), reader.meta, index))
 }
 
-/// The records of a verified backup. They are in a scratch file, and only their index is in memory.
-#[derive(Debug)]
-pub struct BackupRecords(Layer);
+/// Reads only a backup's header, and returns its cluster and its last log index.
+pub fn identify(source: &mut dyn Read) -> io::Result<(ClusterId, u64)> {
+    let reader = SnapshotReader::new(source).map_err(explain_truncation)?;
+    Ok((reader.origin.cluster, index_of(reader.meta.last_log_id.as_ref())))
+}
 
 impl BackupRecords {
     /// Verifies a decrypted backup while copying it into the empty file `scratch`.
     pub fn read(source: &mut dyn Read, scratch: File) -> io::Result<(BackupSummary, Self)> {
         let (summary, meta, index) = verify(&mut Tee { source, scratch: &scratch })?;
+        let totals = index.totals();
         let file = SnapshotFile {
             path: "the scratch file".into(),
             meta,
             bytes: scratch.metadata()?.len(),
             contents: Arc::new(index),
         };
-        Ok((summary, Self(Layer::snapshot(Arc::new(scratch), file)?)))
-    }
-}
-
-impl Records for BackupRecords {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
-        Ok(self.0.find(key)?.map(|record| record.value))
-    }
-
-    fn scan(
-        &self,
-        prefix: &[u8],
-        after: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Record>, StateReadError> {
-        self.0.scan(prefix, &scan_start(prefix, after), limit)
+        Ok((summary, Self::new(Layer::snapshot(Arc::new(scratch), file)?, totals)))
     }
 }
 
@@ -110,7 +101,8 @@ impl SnapshotExport {
 
     /// Opens the snapshot's records for reading in place.
     pub fn records(&self) -> io::Result<BackupRecords> {
-        Layer::snapshot(self.source.file(), self.file.clone()).map(BackupRecords)
+        let base = Layer::snapshot(self.source.file(), self.file.clone())?;
+        Ok(BackupRecords::new(base, self.file.contents.totals()))
     }
 
     /// Copies the whole snapshot and verifies it on the way. After an error `target` holds no valid

@@ -1,4 +1,4 @@
-//! Builds snapshots on demand, for operators and for backups.
+//! Builds snapshots on demand, and provides the changes since then for incremental backups.
 
 use std::io;
 use std::time::Duration;
@@ -11,10 +11,34 @@ use crate::backup::SnapshotExport;
 use crate::error::SnapshotError;
 use crate::replica::Replica;
 use crate::snapshots::size_estimate;
+use crate::state::{Journal, StateDelta, View};
 use crate::storage::files::run_blocking;
 use crate::types::index_of;
 
 impl Replica {
+    /// Starts keeping changed records in memory, for [`Self::changes_after`].
+    pub fn begin_journal(&self) {
+        self.read(|view| *self.0.store.journal() = Some(Journal::new(view.index())));
+    }
+
+    /// Returns the lowest index that [`Self::changes_after`] accepts. It rises when the journal is
+    /// trimmed or overflows, and when a snapshot is installed.
+    pub fn journal_start(&self) -> Option<u64> {
+        self.0.store.journal().as_ref().map(Journal::start)
+    }
+
+    /// Frees the journal's memory for the changes up to `index`.
+    pub fn trim_journal(&self, index: u64) {
+        if let Some(journal) = self.0.store.journal().as_mut() {
+            journal.trim(index);
+        }
+    }
+
+    /// Returns the changes from the index `after` to `view`, or `None` if the journal lacks some.
+    pub fn changes_after(&self, view: &View<'_>, after: u64) -> Option<StateDelta> {
+        self.0.store.journal().as_ref()?.delta(after, view.meta())
+    }
+
     /// Builds a snapshot that holds everything applied by now, and returns its index.
     /// The build continues if the deadline passes.
     pub fn snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, SnapshotError>> {

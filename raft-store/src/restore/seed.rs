@@ -117,11 +117,14 @@ fn merged_pages<'a>(
         finished = upto.is_none();
         let from = after.as_ref().map_or(Unbounded, Excluded);
         let to = upto.as_ref().map_or(Unbounded, Included);
+        let mut page_changes = changes.range::<Vec<u8>, _>((from, to)).peekable();
+        after = upto;
+        if page_changes.peek().is_none() {
+            return Some(Ok(page));
+        }
         let mut merged: Changes =
             page.into_iter().map(|(name, value)| (name, Some(value))).collect();
-        let page_changes = changes.range::<Vec<u8>, _>((from, to));
         merged.extend(page_changes.map(|(name, change)| (name.clone(), change.clone())));
-        after = upto;
         Some(Ok(merged.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()))
     })
 }

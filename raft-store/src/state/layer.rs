@@ -203,14 +203,13 @@ impl Layer {
         })
     }
 
-    /// Returns up to `limit` live records with `prefix`, in key order, starting at key `start`.
-    pub(crate) fn scan(
-        &self,
-        prefix: &[u8],
-        start: &[u8],
-        limit: usize,
-    ) -> Result<Vec<Record>, StateReadError> {
-        merged(vec![Box::new(self.iter_from(start, Caching::Use))], prefix).take(limit).collect()
+    /// Iterates over the live records with `prefix`, in key order, starting at key `start`.
+    pub(crate) fn scan<'a>(
+        &'a self,
+        prefix: &'a [u8],
+        start: &'a [u8],
+    ) -> impl Iterator<Item = Result<Record, StateReadError>> {
+        merged(vec![Box::new(self.iter_from(start, Caching::Use))], prefix)
     }
 
     fn live_records(

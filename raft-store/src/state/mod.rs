@@ -11,6 +11,7 @@ mod filter;
 mod flusher;
 mod freeze;
 mod generation;
+mod journal;
 mod layer;
 mod layers_index;
 mod log_size;
@@ -28,6 +29,8 @@ mod view;
 
 pub(crate) use damage::DamageMonitor;
 pub(crate) use generation::{GenerationError, Generations};
+pub(crate) use journal::Journal;
+pub use journal::StateDelta;
 pub(crate) use layer::Layer;
 pub(crate) use log_size::LogSize;
 pub(crate) use machine::{StateMachine, evaluate_batch};

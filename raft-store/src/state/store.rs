@@ -20,6 +20,7 @@ use crate::state::damage::damage_message;
 use crate::state::flusher::{self, FlushRequest};
 use crate::state::freeze::FrozenState;
 use crate::state::generation::Generations;
+use crate::state::journal::Journal;
 use crate::state::layer::Layer;
 use crate::state::open_generation::{OpenGeneration, PendingRun};
 use crate::state::read_check::ReentrancyGuard;
@@ -76,6 +77,8 @@ pub(crate) struct StateStore {
     fatal: FatalSignal,
     /// The progress of the background corruption scan. Lock order: after `inner`.
     scrub_pass: Mutex<Option<ScrubPass>>,
+    /// `None` unless this node writes incremental backups. Lock order: after `inner`.
+    journal: Mutex<Option<Journal>>,
     /// The Unix time in seconds of the last completed scrub, or 0 if there was none.
     scrubbed: AtomicU64,
     /// How long the entries since the last flush took to apply.
@@ -110,6 +113,7 @@ impl StateStore {
             durable_generation,
             fatal,
             scrub_pass: Mutex::default(),
+            journal: Mutex::default(),
             scrubbed: AtomicU64::new(0),
             replay_time: Mutex::default(),
             flusher: Mutex::new(None),
@@ -190,6 +194,9 @@ impl StateStore {
             for ((name, change), before) in changes.iter().zip(&staged.before) {
                 pass.record_change(key, name, before.as_deref(), change.as_deref());
             }
+        }
+        if let Some(journal) = self.journal().as_mut() {
+            journal.record(state_meta.index(), &changes);
         }
         let (_, bytes_before) = inner.loaded.runs_and_memtable_bytes();
         inner.loaded.apply_staged(changes, &staged, state_meta)?;
@@ -288,6 +295,9 @@ impl StateStore {
         self.generations.activate(&loaded.current())?;
         let before = std::mem::replace(&mut *durable_generation, number);
         inner.changed_keys = None;
+        if let Some(journal) = self.journal().as_mut() {
+            *journal = Journal::new(index);
+        }
         let old = std::mem::replace(&mut inner.loaded, loaded);
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);
@@ -403,6 +413,10 @@ impl StateStore {
             // The flusher thread has already reported any error as fatal.
             let _ = thread.join();
         }
+    }
+
+    pub(crate) fn journal(&self) -> MutexGuard<'_, Option<Journal>> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn flusher(&self) -> MutexGuard<'_, Option<(Sender<FlushRequest>, JoinHandle<()>)>> {

@@ -4,6 +4,7 @@ use model::{NewerFormat, Record, Records, StateReadError};
 use thiserror::Error;
 
 use crate::state::open_generation::OpenGeneration;
+use crate::storage::state_meta::StateMeta;
 
 /// The state cannot be read because its format is too new or it is corrupt.
 #[derive(Debug, Error)]
@@ -28,6 +29,10 @@ impl<'a> View<'a> {
         let stored =
             model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |stored| stored.format);
         Ok(model::check_format_supported(stored, format_max)?)
+    }
+
+    pub(crate) fn meta(&self) -> &StateMeta {
+        &self.0.meta
     }
 
     /// The last applied index.
