@@ -9,6 +9,7 @@
 
 #![expect(deprecated, reason = "age prefers hybrid recipients, but operators have X25519 keys")]
 
+use std::collections::HashSet;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::str::FromStr;
@@ -17,9 +18,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use age::secrecy::ExposeSecret;
 use age::stream::{StreamReader, StreamWriter};
-use age::{DecryptError, Decryptor, Encryptor};
+use age::{DecryptError, Decryptor, EncryptError, Encryptor};
+use age_core::format::{FileKey, Stanza};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use model_types::ClusterId;
 use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
@@ -27,6 +30,9 @@ use zeroize::Zeroizing;
 const CHUNK_LEN: u64 = 64 << 10;
 const TAG_LEN: u64 = 16;
 const BUFFER_LEN: usize = 256 << 10;
+const LABEL_STANZA: &str = "strongroom-cluster";
+/// The label is the second line of a file, and ends within this many bytes.
+const LABEL_END_MAX: u64 = 128;
 
 /// An X25519 public key that a backup is encrypted to.
 #[derive(Clone, PartialEq, Eq)]
@@ -163,9 +169,21 @@ pub struct EncryptingWriter<W: Write> {
 impl<W: Write> EncryptingWriter<W> {
     /// Starts a file that any one of `recipients` can decrypt. At least one recipient is required.
     pub fn start(recipients: &[Recipient], target: W) -> io::Result<Self> {
+        Self::start_labelled(recipients, None, target)
+    }
+
+    /// Like [`Self::start`], but names `cluster` in the unencrypted header, for [`cluster_label`].
+    pub fn start_labelled(
+        recipients: &[Recipient],
+        cluster: Option<ClusterId>,
+        target: W,
+    ) -> io::Result<Self> {
+        // age counts the label as a recipient, and would write a file that no key decrypts.
+        let label = cluster.map(ClusterLabel).filter(|_| !recipients.is_empty());
+        let label = label.iter().map(|label| label as &dyn age::Recipient);
         let written = Arc::new(AtomicU64::new(0));
         let each = recipients.iter().map(|recipient| &recipient.0 as &dyn age::Recipient);
-        let encryptor = Encryptor::with_recipients(each)
+        let encryptor = Encryptor::with_recipients(label.chain(each))
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "there is no recipient"))?;
         let stream =
             encryptor.wrap_output(CountingWriter { target, written: Arc::clone(&written) })?;
@@ -197,6 +215,27 @@ impl<W: Write> fmt::Debug for EncryptingWriter<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Encrypting").finish_non_exhaustive()
     }
+}
+
+/// A stanza of the age header that wraps no key. The format requires readers to skip stanzas of
+/// unknown types.
+struct ClusterLabel(ClusterId);
+
+impl age::Recipient for ClusterLabel {
+    fn wrap_file_key(&self, _: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), EncryptError> {
+        let args = vec![self.0.to_string()];
+        Ok((vec![Stanza { tag: LABEL_STANZA.into(), args, body: Vec::new() }], HashSet::new()))
+    }
+}
+
+/// Returns the cluster that a file's header names, which a node can read without a private key.
+/// Downloads and the backups of releases before 0.5 name none.
+pub fn cluster_label(source: &mut dyn Read) -> io::Result<Option<ClusterId>> {
+    let mut start = Vec::new();
+    source.take(LABEL_END_MAX).read_to_end(&mut start)?;
+    let start = String::from_utf8_lossy(&start);
+    let stanza = start.lines().nth(1).and_then(|line| line.strip_prefix("-> "));
+    Ok(stanza.and_then(|stanza| ClusterId::parse(stanza.strip_prefix(LABEL_STANZA)?.trim())))
 }
 
 /// Counts the bytes written. The counter is shared, because the age stream owns this writer until

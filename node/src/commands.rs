@@ -3,6 +3,7 @@
 
 mod archives;
 mod backup;
+mod backup_source;
 mod dev;
 mod drain;
 mod drill;

@@ -8,6 +8,7 @@ mod arbiter;
 mod audit_log;
 mod backup;
 mod bootstrap;
+mod bucket;
 mod console;
 mod crl;
 mod endpoint;
@@ -36,7 +37,7 @@ use values::{
     InvalidValue, address, bytes, duration, host_name, identifier, name_and_address, path,
 };
 
-pub(crate) use backup::BackupConfig;
+pub(crate) use backup::{BackupConfig, BackupDestination};
 pub(crate) use bootstrap::BootstrapConfig;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use hsm::{HsmConfig, Token};
@@ -205,7 +206,10 @@ impl Config {
             Token::Embedded { path, .. } => Some(path),
             Token::Pkcs11 { .. } => None,
         };
-        let folder = self.backup.as_ref().map(|backup| &backup.folder);
+        let folder = self.backup.as_ref().and_then(|backup| match &backup.destination {
+            BackupDestination::Folder(folder) => Some(folder),
+            BackupDestination::Bucket(_) => None,
+        });
         for path in [Some(&self.data_dir), token, folder].into_iter().flatten() {
             if home::is_literal(path) {
                 tracing::warn!(
@@ -349,8 +353,8 @@ impl Config {
         let access =
             access_control::read(&mut reader, &mut root, proxy.clone(), aws_region.flatten());
         let traces = traces::read(&mut reader, &mut root, proxy.clone());
-        let audit = audit_log::read(&mut reader, &mut root, proxy);
-        let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root));
+        let audit = audit_log::read(&mut reader, &mut root, proxy.clone());
+        let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root, proxy));
         let advertise = peers.as_ref().map(|peers| &*peers.advertise);
         let own = name.as_deref().zip(advertise);
         let bootstrap = root.has("bootstrap").then(|| bootstrap::read(&mut reader, &mut root, own));

@@ -13,6 +13,7 @@ use crypto::backup::{Identities, Recipient};
 use crypto::sign::OperatorKey;
 use crypto::signed::{SignedStatement, TOMBSTONES};
 use indicatif::ProgressBar;
+use model_types::ClusterId;
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
@@ -56,8 +57,8 @@ pub enum Command {
 /// The arguments of `backup verify`.
 #[derive(Args, Debug)]
 pub struct Verify {
-    /// The backup file; `-` for stdin
-    #[arg(value_hint = ValueHint::FilePath)]
+    /// A backup file, `-` for stdin, or a folder or `s3://BUCKET/PREFIX` with backups and increments
+    #[arg(value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
     /// A file with the private key that opens the backup
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -65,6 +66,27 @@ pub struct Verify {
     /// An existing directory for temporary files: the size of the backup, and twice that for a drill
     #[arg(long, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     pub scratch: Option<PathBuf>,
+    #[command(flatten)]
+    pub state: StateSelection,
+}
+
+/// The arguments that choose a state from a folder or a bucket.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct StateSelection {
+    /// Leave out the changes after this time, such as `2030-01-31T12:00:00Z` or `2h` (ago), and list
+    /// the revocations among them
+    #[arg(long, value_name = "TIME", value_parser = crate::input::values::ago)]
+    pub until: Option<wire::Time>,
+    /// The cluster whose backups to use, if the folder or bucket has those of several
+    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    pub cluster: Option<ClusterId>,
+    /// If a file is missing or damaged, use the last state before it; later keys and revocations are lost
+    #[arg(long)]
+    pub accept_incomplete: bool,
+}
+
+fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+    ClusterId::parse(text.trim()).ok_or("a cluster id must have 32 hexadecimal digits")
 }
 
 /// The arguments of `backup drill`.

@@ -8,15 +8,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use backup_store::{Destination, Entry, decrypt};
 use cluster_service::AuditArchive;
 use crypto::backup::Identities;
 use model::{AuditHead, Records, view};
 use raft_store::LeafBatch;
 use raft_store::archive::ArchiveReader;
 
-use super::backup;
+use super::backup_source;
 use super::shared::text;
 use crate::logging::print_stderr;
 
@@ -25,9 +26,10 @@ const UNVERIFIED_FILE: &str = "audit-unverified.jsonl";
 pub(super) struct AuditArchives {
     /// The lowest audit leaf index in any verified archive.
     pub(super) oldest: u64,
+    source: Destination,
     /// The audit log's archive files, one per log segment, keyed by the index of the segment's
     /// first record.
-    files: BTreeMap<u64, PathBuf>,
+    files: BTreeMap<u64, Entry>,
     /// The audit archives that cannot be verified, because they lack records that existed when the
     /// backup was taken. Each value is a key of the `files` map.
     outdated: Vec<u64>,
@@ -56,31 +58,38 @@ impl AuditArchives {
             ));
             return Ok(None);
         };
-        let folder = Some(AuditArchive::folder(requested_folder, log.cluster))
-            .filter(|it| it.is_dir())
-            .unwrap_or(requested_folder.to_owned());
-        let names =
-            fs::read_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        let mut archives: Vec<_> = names
-            .flatten()
-            .filter_map(|it| AuditArchive::parse(it.file_name().to_str()?))
-            .collect();
-        let is_right_folder = folder != requested_folder || !archives.is_empty();
-        archives.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
+        let source = backup_source::destination(requested_folder)?;
+        let list =
+            |folder: &str| source.list(folder, None).map_err(|error| format!("{source}: {error}"));
+        let subfolder = AuditArchive::folder(log.cluster);
+        let mut entries = list("")?;
+        let has_subfolder = entries.iter().any(|entry| entry.path == subfolder);
+        if has_subfolder {
+            entries = list(&subfolder)?;
+        }
+        let parse = |entry: Entry| Some((AuditArchive::parse(entry.name())?, entry));
+        let mut archives: Vec<_> = entries.into_iter().filter_map(parse).collect();
+        let is_right_folder = has_subfolder || !archives.is_empty();
+        archives
+            .retain(|(archive, _)| (log.minimum >> level << level..size).contains(&archive.first));
         // An audit log segment may have both a partial and a complete archive file. Sorting puts
         // the complete one last, so that it wins when the files are collected into a map.
         archives.sort();
-        let files = archives.iter().map(|it| (it.first, folder.join(it.name()))).collect();
-        let mut result = Self { oldest: size, files, outdated: Vec::new(), identities, head };
+        let files = archives.into_iter().map(|(archive, entry)| (archive.first, entry)).collect();
+        let mut result =
+            Self { oldest: size, source, files, outdated: Vec::new(), identities, head };
         for (number, (first, file)) in (1..).zip(&result.files) {
-            print_stderr(format_args!("verifying archive {number} of {}", archives.len()));
+            print_stderr(format_args!("verifying archive {number} of {}", result.files.len()));
             let mut batches = result.open(*first, records)?.peekable();
             if batches.peek().is_none() {
                 result.outdated.push(*first);
             }
             for batch in batches {
                 let to_error = |reason| {
-                    format!("{}: {reason}. Move it away to restore without it", file.display())
+                    format!(
+                        "{}: {reason}. Move it away to restore without it",
+                        result.source.locate(&file.path)
+                    )
                 };
                 result.oldest = result.oldest.min(batch.map_err(to_error)?.first);
             }
@@ -88,8 +97,7 @@ impl AuditArchives {
         if result.files.is_empty() && !is_right_folder {
             return Err(format!(
                 "{}: it has no archive of cluster {}: name the folder of the scheduled backups, or omit --audit",
-                folder.display(),
-                log.cluster
+                result.source, log.cluster
             ));
         }
         let pruned = if log.minimum > 0 {
@@ -120,7 +128,7 @@ impl AuditArchives {
             fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&path);
         let mut file = file.map_err(write_error)?;
         for first in &self.outdated {
-            let archive = self.files[first].display();
+            let archive = self.source.locate(&self.files[first].path);
             let damaged_error =
                 |reason| format!("{archive}: {reason}. Move it away to restore without it");
             let batches =
@@ -158,12 +166,10 @@ impl AuditArchives {
         records: &R,
     ) -> Result<ArchiveReader<impl Read + use<R>>, String> {
         let file = &self.files[&first];
-        ArchiveReader::new(
-            backup::open(file, &self.identities).map_err(text)?,
-            first,
-            &self.head,
-            records,
-        )
-        .map_err(|reason| format!("{}: {reason}", file.display()))
+        let path = self.source.locate(&file.path);
+        let opened = self.source.open(file).map_err(|error| format!("{path}: {error}"))?;
+        let decrypted = decrypt(&path, opened, &self.identities).map_err(text)?;
+        ArchiveReader::new(decrypted, first, &self.head, records)
+            .map_err(|reason| format!("{path}: {reason}"))
     }
 }

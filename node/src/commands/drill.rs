@@ -1,7 +1,7 @@
 //! `backup drill`: rehearses the loss of every node and HSM, on a machine outside the cluster.
 //!
 //! It restores a backup into a temporary node with a recovery kit, and unwraps every key version.
-//! Only `--record` uses the network.
+//! Only `--record` contacts the cluster.
 
 mod temporary_node;
 #[cfg(test)]
@@ -11,6 +11,7 @@ mod versions;
 use std::path::Path;
 use std::process::ExitCode;
 
+use backup_store::{BackupFailure, LoadedBackup};
 use cli::backup::Drill;
 use cli::{CliError, GlobalOptions, facts};
 use crypto::kit::KitPrivateKey;
@@ -22,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
-use super::backup::{BackupFailure, LoadedBackup, load};
+use super::backup_source::{Coverage, load};
 use super::kits::check_kit;
 use crate::logging::print_stderr;
 
@@ -38,6 +39,8 @@ struct DrillReport {
     epochs: Vec<u32>,
     #[serde(flatten)]
     results: UnwrapResults,
+    #[serde(flatten)]
+    coverage: Option<Coverage>,
 }
 
 pub(crate) async fn run(options: Drill, global: &GlobalOptions) -> ExitCode {
@@ -54,12 +57,13 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     // No file has had a name so far, so a signal could simply end the process.
     let stop = catch_signals().map_err(CliError::local)?;
     let report = match loaded {
-        Ok(backup) => {
+        Ok((backup, coverage)) => {
+            coverage.print_warnings();
             let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
             let stop = stop.clone();
             let rehearsal =
                 tokio::task::spawn_blocking(move || rehearse(&backup, &kit, &scratch, &stop));
-            rehearsal.await.map_err(CliError::local)??
+            DrillReport { coverage: Some(coverage), ..rehearsal.await.map_err(CliError::local)?? }
         }
         Err(BackupFailure::Damaged(failure)) => DrillReport {
             failure: Some(failure),
@@ -181,6 +185,7 @@ impl DrillReport {
             ("backup", backup),
             ("kit", self.kit.clone()),
         ];
+        facts.extend(self.coverage.iter().flat_map(Coverage::facts));
         if self.passed || *versions > 0 {
             facts.extend([
                 ("keys", keys.to_string()),

@@ -7,6 +7,8 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use backup_store::LoadedBackup;
+use cli::backup::StateSelection;
 use cli::kit::{Command, Drill, combine};
 use cli::{CliError, GlobalOptions, facts};
 use crypto::kit::KitPrivateKey;
@@ -14,9 +16,8 @@ use model_types::KitId;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::Serialize;
 
-use super::backup::{LoadedBackup, read_backup};
+use super::backup_source;
 use super::kits::check_kit;
-use super::shared::text;
 
 #[derive(Serialize)]
 struct BackupDrillReport {
@@ -54,10 +55,10 @@ fn drill_backup(
 ) -> Result<BackupDrillReport, CliError> {
     let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
     // A drill must work on a machine without a writable disk.
-    let scratch = memfd_create("backup", MemfdFlags::CLOEXEC).map_err(CliError::local)?;
-    let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
-        .and_then(|identities| read_backup(file, &identities, scratch.into()).map_err(text))
-        .map_err(CliError::local)?;
+    let scratch = || Ok(memfd_create("backup", MemfdFlags::CLOEXEC)?.into());
+    let identities = backup_source::identities(identity).map_err(CliError::local)?;
+    let read = backup_source::read(file, &identities, StateSelection::default(), &scratch);
+    let (LoadedBackup { records, summary, .. }, _) = read.map_err(CliError::local)?;
     let id = KitId(kit.id());
     let epochs = check_kit(&records, kit).map_err(to_error)?;
     let cluster_id = summary.cluster.to_string();

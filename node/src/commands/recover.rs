@@ -87,6 +87,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
     };
     let (_, (survivor, member, shares)) = slot::with(&config, load_survivor).await?;
     let options = SuccessorOptions {
+        coverage: None,
         member,
         reason: recover.reason,
         credentials: if recover.drop_tokens { OldCredentials::Drop } else { OldCredentials::Keep },

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use backup_store::LoadedBackup;
+use cli::backup::StateSelection;
 use crypto::kit::KitPrivateKey;
 use hsm::{NodeKeys, Slot};
 use model::{KekEpoch, Records, SuccessionCause, view};
@@ -16,7 +18,7 @@ use raft_store::backup::BackupSummary;
 use trust::MemberStatement;
 
 use super::archives::AuditArchives;
-use super::backup::{self, LoadedBackup};
+use super::backup_source;
 use super::kits::escrowed_kek;
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{
@@ -35,9 +37,11 @@ pub(crate) struct Restore {
     /// The configuration file of the new cluster's first node; its data directory must be empty
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// The backup file
+    /// A folder or `s3://BUCKET/PREFIX` to restore its most recent state, or one backup file
     #[arg(long, value_name = "BACKUP")]
     from: PathBuf,
+    #[command(flatten)]
+    state: StateSelection,
     /// The private key that decrypts the backup (an age identity file)
     #[arg(long, value_name = "F")]
     identity: PathBuf,
@@ -53,7 +57,7 @@ pub(crate) struct Restore {
     /// suspended until `strongroom credential resume`; default: delete them
     #[arg(long)]
     suspend_credentials: bool,
-    /// The folder of the scheduled backups, from which to restore the archived audit log
+    /// The folder or bucket of the scheduled backups, from which to restore the archived audit log
     #[arg(long, value_name = "DIR")]
     audit: Option<PathBuf>,
     #[command(flatten)]
@@ -74,17 +78,19 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     let Restore { from, identity, kit_shares, tombstones, audit, signers, reason, .. } = restore;
     // Use the data directory's disk, because a container's temporary directory is often in memory.
     let disk = config.data_dir.ancestors().find(|dir| dir.is_dir());
-    let scratch = backup::scratch_file(disk.unwrap_or(Path::new(".")))?;
+    let disk = disk.unwrap_or(Path::new(".")).to_owned();
     let read = tokio::task::spawn_blocking(move || {
-        let identities = backup::identities(&identity)?;
-        let backup = backup::read_backup(&from, &identities, scratch).map_err(text)?;
+        let identities = backup_source::identities(&identity)?;
+        let scratch = || backup_source::scratch_file(&disk);
+        let (backup, coverage) =
+            backup_source::read(&from, &identities, restore.state, &scratch).map_err(text)?;
         let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
-        Ok::<_, String>((backup, archives))
+        Ok::<_, String>((backup, coverage, archives))
     });
-    let (backup, archives) = read.await.map_err(text)??;
+    let (backup, coverage, archives) = read.await.map_err(text)??;
     print_stderr(format_args!(
-        "the backup is intact: cluster {} at index {}, {} records",
-        backup.summary.cluster, backup.summary.index, backup.summary.records
+        "the backup is intact: cluster {} at index {}, {} records, complete up to {}",
+        backup.summary.cluster, backup.summary.index, backup.summary.records, coverage.complete_at
     ));
     let tombstones =
         tombstones.map(|file| read_tombstones(&file, &backup.cluster, config.format_max));
@@ -109,7 +115,9 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     drop(kit);
     print_stderr(format_args!("the HSM can unwrap every key in the backup; building the state"));
     let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
-    let options = SuccessorOptions { member, reason, credentials, tombstones, audit_from };
+    let coverage = Some(coverage);
+    let options =
+        SuccessorOptions { member, reason, credentials, tombstones, audit_from, coverage };
     let report = tokio::task::spawn_blocking(move || {
         let storage = StorageOptions::from_config(&config);
         let successor = plan_from_backup(&storage, &backup, options, shares)?;

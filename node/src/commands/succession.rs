@@ -20,6 +20,7 @@ use pipeline::Environment;
 use serde::Serialize;
 use trust::{MemberStatement, TrustRoot};
 
+use super::backup_source::Coverage;
 use super::key_counts::KeyCounts;
 use super::shared::{print_secret, text};
 use super::succession_warnings::warnings;
@@ -57,6 +58,8 @@ pub(crate) struct SuccessorOptions {
     pub(crate) tombstones: Option<Tombstones>,
     /// The index of the oldest audit record that is available.
     pub(crate) audit_from: u64,
+    /// For a restore, which changes the backup contains.
+    pub(super) coverage: Option<Coverage>,
 }
 
 /// What a restore or recovery does with the old cluster's credentials.
@@ -104,6 +107,7 @@ pub(crate) struct PlannedSuccessor {
     authority_pem: Option<String>,
     from: String,
     key_counts: KeyCounts,
+    coverage: Option<Coverage>,
 }
 
 /// The JSON output of a successful `restore` or `recover`.
@@ -118,6 +122,8 @@ pub(crate) struct SuccessorReport {
     state_digest: String,
     #[serde(flatten)]
     census: KeyCounts,
+    #[serde(flatten)]
+    coverage: Option<Coverage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     suspended_credentials: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -234,7 +240,8 @@ pub(crate) fn plan_successor<R: Records>(
     };
     let model::Successor { changes, notes } =
         model::create_successor(predecessor.records, &plan).map_err(text)?;
-    let warnings = warnings(predecessor.records, &plan, &notes).map_err(text)?;
+    let warnings =
+        warnings(predecessor.records, &plan, &notes, options.coverage.as_ref()).map_err(text)?;
     let authority = view::authority(predecessor.records).map_err(text)?;
     Ok(PlannedSuccessor {
         changes,
@@ -248,6 +255,7 @@ pub(crate) fn plan_successor<R: Records>(
         authority_pem: authority.map(|authority| authority.certificate_pem),
         from: cluster.id.to_string(),
         key_counts: KeyCounts::count(predecessor.records).map_err(text)?,
+        coverage: options.coverage,
         plan,
     })
 }
@@ -340,6 +348,7 @@ pub(crate) fn seed_replica(
         authority_pem,
         from,
         key_counts,
+        coverage,
     } = successor;
     let node = plan.member.node;
     let local = LocalMembership {
@@ -362,7 +371,8 @@ pub(crate) fn seed_replica(
     let lineage = local.pinned.lineage;
     let replica = storage.replica_config(dir, &local);
     let at = (last_term + 1, plan.revision.0);
-    let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
+    let inherited = model::InheritedRecords::new(records, &plan);
+    let seeded = raft_store::seed_replica(&replica, at, &inherited, &changes).map_err(text)?;
     if let Some(leaves) = leaves {
         print_stderr(format_args!("copying the audit log"));
         for missing in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
@@ -388,6 +398,7 @@ pub(crate) fn seed_replica(
         from_index: plan.index,
         state_digest: seeded.digest,
         census: key_counts,
+        coverage,
         suspended_credentials: matches!(plan.credentials, CredentialHandling::Suspended { .. })
             .then(|| model::count_suspensions(&changes)),
         ca: authority_pem.filter(|_| token.is_some()),

@@ -5,14 +5,23 @@ use model::{
     SuccessionCause, SuccessionNote, SuccessionPlan, view,
 };
 
+use super::backup_source::Coverage;
+
 /// Returns one line for each warning. `records` is the old cluster's state.
 pub(super) fn warnings(
     records: &dyn Records,
     plan: &SuccessionPlan,
     notes: &[SuccessionNote],
+    coverage: Option<&Coverage>,
 ) -> Result<Vec<String>, StateReadError> {
-    let mut all = Vec::new();
-    if plan.cause == SuccessionCause::Restored && plan.tombstones.is_none() {
+    let mut all = coverage.map(Coverage::warnings).unwrap_or_default();
+    if let Some(coverage) = coverage.filter(|coverage| coverage.increments > 0) {
+        all.push(format!(
+            "the state has every key and revocation up to {}. If the old cluster changed any later, \
+             those changes are missing from this state",
+            coverage.complete_at
+        ));
+    } else if plan.cause == SuccessionCause::Restored && plan.tombstones.is_none() {
         all.push(
             "without --tombstones, keys that were compromised, destroyed or revoked after the backup \
              return to their state in the backup"

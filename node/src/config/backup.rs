@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crypto::backup::Recipient;
+use outbound::{BucketConfig, Proxy};
 
+use super::bucket;
 use super::reader::{ConfigReader, Section};
 use super::values::{duration, path};
 
@@ -12,22 +14,32 @@ use super::values::{duration, path};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BackupConfig {
     pub(crate) interval: Duration,
-    /// The destination directory, which must already exist.
-    pub(crate) folder: PathBuf,
-    /// The number of backups to keep.
+    pub(crate) destination: BackupDestination,
+    /// The number of backups to keep in a folder.
     pub(crate) keep: usize,
     pub(crate) recipients: Vec<Recipient>,
     /// Whether to archive the audit log alongside the backups.
     pub(crate) audit: bool,
+    /// Whether to write increments between full backups.
+    pub(crate) continuous: bool,
+}
+
+/// Where a node stores its backups.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum BackupDestination {
+    /// A directory, which must already exist.
+    Folder(PathBuf),
+    Bucket(Box<BucketConfig>),
 }
 
 pub(super) fn read<'a>(
     reader: &mut ConfigReader<'a>,
     root: &mut Section<'a>,
+    proxy: Option<Proxy>,
 ) -> Option<BackupConfig> {
     let mut section = reader.section(root, "backup", true);
     let interval = reader.required(&mut section, "interval", duration);
-    let folder = reader.required(&mut section, "folder", path);
+    let destination = destination(reader, &mut section, proxy);
     let keep = reader.defaulted(&mut section, "keep", "7", |text| {
         text.parse().ok().filter(|n| (1..=10_000).contains(n)).ok_or("must be 1 to 10000".into())
     });
@@ -37,12 +49,35 @@ pub(super) fn read<'a>(
         parsed.map_err(|error| error.to_string().into())
     });
     let audit = !section.has("audit") || reader.flag(&mut section, "audit");
+    let continuous = !section.has("continuous") || reader.flag(&mut section, "continuous");
     reader.finish(section);
     Some(BackupConfig {
         interval: interval?,
-        folder: folder?,
+        destination: destination?,
         keep,
         recipients: recipients?.concat(),
         audit,
+        continuous,
     })
+}
+
+fn destination<'a>(
+    reader: &mut ConfigReader<'a>,
+    section: &mut Section<'a>,
+    proxy: Option<Proxy>,
+) -> Option<BackupDestination> {
+    let reason = match (section.has("folder"), section.has("s3")) {
+        (true, false) => {
+            return reader.required(section, "folder", path).map(BackupDestination::Folder);
+        }
+        (false, true) => {
+            return bucket::read(reader, section, proxy)
+                .map(Box::new)
+                .map(BackupDestination::Bucket);
+        }
+        (true, true) => "[backup] must have either `folder` or [backup.s3], not both",
+        (false, false) => "backup.folder is missing: set it, or add the section [backup.s3]",
+    };
+    reader.add_error(section.line(), reason);
+    None
 }

@@ -1,14 +1,10 @@
 //! The `[outbound]` section: the HTTP proxy through which a node reaches identity providers, audit
-//! log destinations and audit log witnesses.
+//! log destinations, audit log witnesses and the backup bucket.
 
 use outbound::{AllowedHosts, NoProxy, Proxy};
 
 use super::reader::{ConfigReader, Section};
 use super::values::{InvalidValue, path};
-
-/// Hosts that always bypass the proxy. Secrets may be sent to loopback without TLS, so that traffic
-/// must not leave the machine.
-const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.0/8", "::1"];
 
 pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) -> Option<Proxy> {
     let mut section = reader.section(root, "outbound", false);
@@ -20,7 +16,7 @@ pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) ->
     });
     reader.finish(section);
     let mut exceptions = listed.unwrap_or_default();
-    exceptions.extend(LOOPBACK.into_iter().filter_map(NoProxy::parse));
+    exceptions.extend(NoProxy::loopback());
     Some(Proxy { address: address?, credentials_file, exceptions })
 }
 

@@ -217,6 +217,39 @@ fn pkcs11_pin_and_accept_settings_are_validated() {
 }
 
 #[test]
+fn bucket_replaces_the_folder_and_has_one_source_of_credentials() {
+    let key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+    let file = format!(
+        "{GOOD}[outbound]\nproxy = 'proxy:1'\n[backup]\ninterval = '1h'\nrecipients = ['{key}']\n\
+         [backup.s3]\nbucket = 'b'\nprefix = '/kms/'\nregion = 'r'\ncredentials_file = '/c'\n"
+    );
+    let role = file.replace("credentials_file", "role = 'arn:r'\ntoken_file");
+    let local = file.replace("region = 'r'", "endpoint = 'http://s3.example:9000'");
+    let parse = |text: &str| Config::parse(text, Path::new("f")).unwrap().backup.unwrap();
+    for text in [&file, &role, &local] {
+        let BackupDestination::Bucket(bucket) = parse(text).destination else { panic!("{text}") };
+        assert!(bucket.proxy.is_some());
+        assert_eq!(outbound::Bucket::new(*bucket).to_string(), "s3://b/kms");
+    }
+    assert!(parse(&file).continuous);
+    assert!(!parse(&file.replace("[backup]", "[backup]\ncontinuous = false")).continuous);
+    for (text, expected) in [
+        (file.replace("[backup]", "[backup]\nfolder = '/b'"), "not both"),
+        (file.replace("region = 'r'", ""), "backup.s3.region is missing"),
+        (file.replace("'b'", "'s3://b'"), "backup.s3.bucket must be a name"),
+        (file.replace("/kms/", "a/../b"), "backup.s3.prefix must be a path"),
+        (file.replace("credentials_file = '/c'", ""), "exactly one source"),
+        (format!("{file}role = 'arn:r'"), "exactly one source"),
+        (role.replace("token_file = '/c'", ""), "backup.s3.token_file is missing"),
+        (format!("{role}auth_endpoint = 'http://sts.example'"), "must begin with `https://`"),
+        (local.replace("http://", ""), "backup.s3.endpoint must be `https://"),
+    ] {
+        let reasons = reasons(&text);
+        assert!(matches!(&reasons[..], [(_, reason)] if reason.contains(expected)), "{reasons:?}");
+    }
+}
+
+#[test]
 fn backup_section_is_validated() {
     let key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
     let section = |rest: &str| format!("{GOOD}[backup]\ninterval = \"6h\"\n{rest}");

@@ -249,12 +249,7 @@ impl ClusterServices {
             name_validator.clone(),
         );
         let backups = BackupService::new(handles.clone(), peer_client.clone(), condition.clone());
-        let scheduled = ScheduledBackups::new(
-            handles.clone(),
-            peer_client.clone(),
-            condition.clone(),
-            backups.clone(),
-        );
+        let scheduled = ScheduledBackups::new(backups.clone());
         let overview = StatusService {
             follow_ups: FollowUps::new(handles.clone()),
             standbys: StandbyMonitor::new(handles.clone()),
@@ -316,7 +311,12 @@ impl ClusterServices {
             backups,
             doctor,
             purges,
-            settings: SettingsService::new(handles.clone(), roster.clone(), name_validator.clone()),
+            settings: SettingsService::new(
+                handles.clone(),
+                roster.clone(),
+                name_validator.clone(),
+                scheduled.clone(),
+            ),
             state: StateService::new(handles.clone()),
             auto_admission,
             takeover,
@@ -445,8 +445,6 @@ impl ClusterServices {
             tokio::spawn(until_stopped(stop, self.background.formats.clone().watch())),
             tokio::spawn(until_stopped(stop, self.authorities.clone().run())),
             tokio::spawn(until_stopped(stop, self.background.scheduled.clone().run())),
-            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().watch_folder())),
-            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().publish_newest())),
             tokio::spawn(until_stopped(stop, self.background.scaling.clone().run())),
             tokio::spawn(until_stopped(stop, monitor.run())),
             tokio::spawn(until_stopped(stop, self.overview.standbys.clone().run())),

@@ -25,7 +25,7 @@ use values::Findings;
 
 use self::expiry::ExpiringGroup;
 pub(crate) use self::expiry::ExpiryScanner;
-use self::facts::{BootstrapToken, Facts, MemberFacts};
+use self::facts::{BootstrapToken, Facts, ForeignBackups, MemberFacts};
 use crate::backup::{BackupRecorder, ScheduledBackups};
 use crate::ca::validity_period;
 use crate::handles::Handles;
@@ -88,6 +88,13 @@ impl Doctor {
                 expiring_cas.push(is_visible.then_some(ca));
             }
             let (pending_erasures, unnamed_erasures) = pending_erasures(authz)?;
+            let backups = status.backups.as_ref();
+            let foreign = backups.iter().flat_map(|backups| &backups.foreign_backups);
+            let foreign = foreign.map(|(node, count, names)| ForeignBackups {
+                node: *node,
+                count: *count,
+                names: if sees_file { names.clone() } else { Vec::new() },
+            });
             Ok(Facts {
                 now: authz.now(),
                 format: status.format,
@@ -101,7 +108,10 @@ impl Doctor {
                     ..backup
                 }),
                 backup_interval: intervals.min().map(Span),
-                backup_failure: status.backups.as_ref().and_then(|backups| backups.failed.clone()),
+                backup_failure: backups.and_then(|backups| backups.failed.clone()),
+                continuous: backups.and_then(|backups| backups.continuous.clone()),
+                foreign_backups: foreign.collect(),
+                backup_before_use: view::backup_before_use(authz)?,
                 drill: view::last_drill(authz)?,
                 operator_threshold: operators.threshold,
                 operator_keys: may(Right::ShowOperators)?.then_some(operators.keys),
@@ -146,8 +156,13 @@ impl Doctor {
     ) -> Result<Option<BackupRecord>, Error> {
         let recorded = self.handles.local.read(|view| view::newest_backup(view))?;
         let scheduled = status.backups.as_ref().and_then(|backups| backups.last);
-        let scheduled =
-            scheduled.map(|(_, file)| self.recorder.describe_file(&file)).transpose()?;
+        let scheduled = match scheduled {
+            Some((_, file)) => {
+                let cluster = self.recorder.infer_cluster(&file)?;
+                cluster.map(|cluster| self.recorder.describe_file(&file, cluster))
+            }
+            None => None,
+        };
         let unrecorded = nodes.values().filter_map(|node| node.unrecorded_backup.clone());
         let all = unrecorded.chain(recorded).chain(scheduled);
         Ok(all.filter(|backup| backup.cluster == status.cluster).max_by_key(BackupRecord::recency))

@@ -43,7 +43,9 @@ pub use auto_bootstrap::{
     OperatorTakeover, RejoinReason, RemovalDetector, TakeoverSignatures, TakeoverStatements,
     TakeoverStatus, VolumeState, auto_join_token_id, next_bootstrap_step,
 };
-pub use backup::{AuditArchive, BackupSchedule, BackupService, BackupStream, BackupView};
+pub use backup::{
+    AuditArchive, BackupSchedule, BackupService, BackupStream, BackupView, ContinuousView,
+};
 pub use bootstrap::{
     BootstrapPlan, FIRST_NODE, InitError, PreparedBootstrap, bootstrap_token, new_cluster_id,
     plan_auto_bootstrap, plan_bootstrap, prepare, start,

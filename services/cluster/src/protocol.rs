@@ -14,8 +14,8 @@ mod message;
 mod node;
 mod rpc;
 
-pub(crate) use backup::BackupStatus;
 pub use backup::VerifiedBackup;
+pub(crate) use backup::{BackupStatus, ChainReport, ChainRpc, ChainStatus, WriterFailure};
 pub(crate) use challenge::Challenge;
 pub(crate) use delegation::{Delegation, SignedDelegation};
 pub use drain::DrainBlockers;

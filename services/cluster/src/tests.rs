@@ -2,6 +2,7 @@
 //! loopback networking.
 
 mod authority;
+mod backups;
 mod doctor;
 mod drain;
 mod enrolment;

@@ -2,6 +2,7 @@
 //! backup and its decryption key, secret shares that recover the KEK, an operator's signing key and
 //! a list of revoked keys.
 
+mod chains;
 mod erasures;
 mod exposed_keys;
 pub(crate) mod side_effects;

@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use backup_store::BackupFailure::{self, Damaged, Inconclusive};
+use backup_store::LoadedBackup;
 use crypto::kit::KitPrivateKey;
 use hsm::{PoolOptions, Slot, TokenConfig};
 use model::{Member, MembershipState, Records};
@@ -15,8 +17,6 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::check_stop;
-use crate::commands::backup::BackupFailure::{self, Damaged, Inconclusive};
-use crate::commands::backup::LoadedBackup;
 use crate::commands::restore::{import_backup_keks, plan_from_backup};
 use crate::commands::shared::text;
 use crate::commands::succession::{
@@ -86,6 +86,7 @@ fn restore(
         joined_at: Time::default(),
     };
     let options = SuccessorOptions {
+        coverage: None,
         member,
         reason: String::new(),
         credentials: OldCredentials::Drop,

@@ -25,7 +25,8 @@ fn a_damaged_or_missing_version_fails_the_drill() {
     let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
     let file = beside.join("whole.backup");
     let identity = beside.join("second.key");
-    let backup = load(&cli::backup::Verify { file, identity, scratch: None }).unwrap();
+    let state = cli::backup::StateSelection::default();
+    let (backup, _) = load(&cli::backup::Verify { file, identity, scratch: None, state }).unwrap();
 
     let keys = view::all_keys(&backup.records, None, 10_000).unwrap();
     let key = keys.iter().find(|key| &*key.name == "key-14").unwrap();
@@ -66,7 +67,7 @@ fn a_long_failure_is_shortened_between_characters() {
 
 /// A backup is a snapshot, so the snapshot of a new replica is a backup with valid checksums.
 fn with_changes(backup: &LoadedBackup, changes: &Changes) -> LoadedBackup {
-    let LoadedBackup { records, summary, cluster } = backup;
+    let LoadedBackup { records, summary, cluster, .. } = backup;
     let folder = tempfile::tempdir().unwrap();
     let config = raft_store::Config::new(folder.path(), NodeId(1), cluster.id, cluster.lineage);
     raft_store::seed_replica(&config, (summary.term, summary.index), records, changes).unwrap();
@@ -74,7 +75,7 @@ fn with_changes(backup: &LoadedBackup, changes: &Changes) -> LoadedBackup {
     let file = files.iter().find(|file| file.extension() == Some("snapshot".as_ref())).unwrap();
     let scratch = tempfile::tempfile().unwrap();
     let (summary, records) = BackupRecords::read(&mut File::open(file).unwrap(), scratch).unwrap();
-    LoadedBackup { records, summary, cluster: cluster.clone() }
+    LoadedBackup::new("the changed backup", records, summary).unwrap()
 }
 
 fn list(directory: &Path) -> Vec<PathBuf> {

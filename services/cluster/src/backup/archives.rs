@@ -7,13 +7,10 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 
-use model_types::{ClusterId, NodeId};
-use raft_store::backup::publish;
+use backup_store::Destination;
+use model_types::ClusterId;
 use raft_store::{AuditFiles, DiskSpace, FreeSpace};
-
-use super::folder::{BackupFolder, ChecksumWriter};
 
 /// Disk space that audit archives must leave free, on top of room for two backups, because key
 /// backups take priority. Capped at a quarter of the disk.
@@ -30,8 +27,8 @@ pub struct AuditArchive {
 impl AuditArchive {
     /// Returns a cluster's archive folder. Each cluster has its own, because after a restore the
     /// old and new clusters may have different audit leaves at the same index.
-    pub fn folder(backups: &Path, cluster: ClusterId) -> PathBuf {
-        backups.join(format!("audit-{cluster}"))
+    pub fn folder(cluster: ClusterId) -> String {
+        format!("audit-{cluster}")
     }
 
     /// Returns the file name of this archived audit log segment, which ends in `.part.age` if the
@@ -48,56 +45,51 @@ impl AuditArchive {
     }
 }
 
-impl BackupFolder<'_> {
-    /// Writes the audit log segments that are not archived yet, newest first. A segment missing on
-    /// this node does not block the others.
-    pub(super) fn archive(
-        &self,
-        log: &AuditFiles,
-        (cluster, node): (ClusterId, NodeId),
-        backup_bytes: u64,
-        fill: impl Fn(Range<u64>, &mut ChecksumWriter) -> io::Result<()>,
-    ) -> io::Result<()> {
-        // Fail if the backup folder is missing. It may be unmounted, and creating it would write to
-        // the wrong disk.
-        self.files.list(self.path)?;
-        let folder = AuditArchive::folder(self.path, cluster);
-        self.files.create_dir_all(&folder)?;
-        let existing: BTreeSet<_> =
-            self.files.list(&folder)?.iter().filter_map(|name| AuditArchive::parse(name)).collect();
-        let free_min = 2 * backup_bytes + MIN_FREE_BYTES.min(DiskSpace.total_bytes(&folder)? / 4);
-        let mut outcome = Ok(());
-        for leaves in log.segments(log.retained_range()) {
-            let Range { start: first, end } = log.segment_of(leaves.start);
-            let complete = AuditArchive { first, is_complete: true };
-            let part = AuditArchive { first, is_complete: false };
-            if existing.contains(&complete) {
+/// Writes the audit log segments that are not archived yet, newest first. A segment missing on this
+/// node does not block the others. `write` stores a range of leaves at a path.
+pub(super) fn archive(
+    destination: &Destination,
+    log: &AuditFiles,
+    cluster: ClusterId,
+    backup_bytes: u64,
+    write: &dyn Fn(&str, Range<u64>) -> io::Result<u64>,
+) -> io::Result<()> {
+    let folder = AuditArchive::folder(cluster);
+    destination.create_subfolder(&folder)?;
+    let files = destination.list(&folder, None)?;
+    let existing: BTreeSet<_> =
+        files.iter().filter_map(|file| AuditArchive::parse(file.name())).collect();
+    let mut outcome = Ok(());
+    for leaves in log.segments(log.retained_range()) {
+        let Range { start: first, end } = log.segment_of(leaves.start);
+        let complete = AuditArchive { first, is_complete: true };
+        let part = AuditArchive { first, is_complete: false };
+        if existing.contains(&complete) {
+            continue;
+        }
+        // If this node lacks some records of the audit log segment, archive only those after
+        // the last gap. Records are verified backwards from the end of the segment, so earlier
+        // ones could not be verified.
+        let available =
+            log.holes(leaves.clone()).last().map_or(leaves.start, |hole| hole.end)..leaves.end;
+        if available != leaves {
+            outcome =
+                Err(io::Error::other(format!("this node lacks leaf {}", available.start - 1)));
+            if available.is_empty() || existing.contains(&part) {
                 continue;
             }
-            // If this node lacks some records of the audit log segment, archive only those after
-            // the last gap. Records are verified backwards from the end of the segment, so earlier
-            // ones could not be verified.
-            let available =
-                log.holes(leaves.clone()).last().map_or(leaves.start, |hole| hole.end)..leaves.end;
-            if available != leaves {
-                outcome =
-                    Err(io::Error::other(format!("this node lacks leaf {}", available.start - 1)));
-                if available.is_empty() || existing.contains(&part) {
-                    continue;
-                }
-            }
-            if DiskSpace.free_bytes(&folder)? < free_min {
-                return Err(io::Error::other("the rest of the disk is kept for backups"));
-            }
-            let archive = if available == (leaves.start..end) { complete } else { part };
-            let temp_path = folder.join(format!(".strongroom-{node}.tmp"));
-            self.write(&temp_path, |target| fill(available, target))
-                .inspect_err(|_| drop(self.files.remove(&temp_path)))?;
-            publish(self.files, &temp_path, &folder.join(archive.name()))?;
-            if archive.is_complete && existing.contains(&part) {
-                self.files.remove(&folder.join(part.name()))?;
-            }
         }
-        outcome
+        if let Some(disk) = destination.as_folder()
+            && DiskSpace.free_bytes(disk)?
+                < 2 * backup_bytes + MIN_FREE_BYTES.min(DiskSpace.total_bytes(disk)? / 4)
+        {
+            return Err(io::Error::other("the rest of the disk is kept for backups"));
+        }
+        let archive = if available == (leaves.start..end) { complete } else { part };
+        write(&format!("{folder}/{}", archive.name()), available)?;
+        if archive.is_complete && existing.contains(&part) {
+            destination.discard(&format!("{folder}/{}", part.name()))?;
+        }
     }
+    outcome
 }

@@ -2,25 +2,26 @@
 //!
 //! A backup never fails because it cannot be recorded. Its record waits in memory while the cluster
 //! has no leader, no disk space or an older state format. After a restart, the node finds its
-//! scheduled backups again in their folder.
+//! scheduled backups again in their destination.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use backup_store::BackupName;
 use model::{
-    BackupContents, BackupKind, BackupRecord, FORMAT_6, RecordBackup, Reject, SuccessionCause, view,
+    BackupContents, BackupKind, BackupRecord, FORMAT_6, FORMAT_7, RecordBackup, RecordBackupChain,
+    RecordBackupProgress, Reject, SuccessionCause, view,
 };
-use model_types::{ClusterId, NodeId, Time};
+use model_types::{ClusterId, Lineage, NodeId, Time};
 use pipeline::Error;
 use raft_store::backup::SnapshotExport;
 use tokio::time::{Instant, timeout};
 
-use super::folder;
 use crate::handles::Handles;
 use crate::lock::lock;
 use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
-use crate::protocol::{PeerRpc, VerifiedBackup};
+use crate::protocol::{ChainReport, ChainRpc, PeerRpc, VerifiedBackup};
 
 /// How long a backup waits for its record to commit.
 const COMMIT_WAIT: Duration = Duration::from_secs(2);
@@ -129,20 +130,72 @@ impl BackupRecorder {
         Ok(self.describe(id, BackupKind::StartedDownload, self.cluster()?, index, now))
     }
 
-    /// Describes a scheduled backup by its file name alone, so that all nodes that share a folder
-    /// give it the same id. The folder can also hold the backups of this cluster's predecessors.
-    pub(crate) fn describe_file(&self, file: &VerifiedBackup) -> Result<BackupRecord, Error> {
-        let name = folder::name(self.handles.local.lineage(), file);
+    /// Describes a scheduled backup by its file name alone, so that all nodes that share a
+    /// destination give it the same id.
+    pub(crate) fn describe_file(&self, file: &VerifiedBackup, cluster: ClusterId) -> BackupRecord {
+        let name = BackupName::new(self.lineage(), file.at, file.index).to_string();
         let digest = crypto::sha256(name.as_bytes());
         let id = std::array::from_fn(|at| digest[at]);
-        let successions = self.handles.local.read(|view| view::successions(view))?;
+        let backup = self.describe(id, BackupKind::Scheduled, cluster, file.index, file.at);
+        BackupRecord { file: Some(name), ..backup }
+    }
+
+    /// Returns the cluster that made a scheduled backup, if the backup is recorded.
+    pub(super) fn recorded_cluster(
+        &self,
+        file: &VerifiedBackup,
+    ) -> Result<Option<ClusterId>, Error> {
+        let backup = self.describe_file(file, self.cluster()?);
+        let stored = self.handles.local.read(|view| view::stored_backup(view, &backup))?;
+        Ok(stored.map(|stored| stored.cluster))
+    }
+
+    /// Infers the cluster of a scheduled backup from before release 0.5, whose file names none.
+    pub(crate) fn infer_cluster(&self, file: &VerifiedBackup) -> Result<Option<ClusterId>, Error> {
+        if let Some(cluster) = self.recorded_cluster(file)? {
+            return Ok(Some(cluster));
+        }
+        let local = &self.handles.local;
+        let successions = local.read(|view| view::successions(view))?;
         // File names have the time in whole seconds.
         let later = successions
             .iter()
             .find(|next| file.index <= next.index || file.at.0 / 1000 < next.at.0 / 1000);
-        let cluster = later.map_or_else(|| self.cluster(), |next| Ok(next.from))?;
-        let backup = self.describe(id, BackupKind::Scheduled, cluster, file.index, file.at);
-        Ok(BackupRecord { file: Some(name), ..backup })
+        // A restored cluster has recorded its own older backups by the time it has format 7. Any
+        // other may be from a predecessor that is still running.
+        let is_own = successions.is_empty() || local.state_format()? < FORMAT_7;
+        Ok(later.map(|next| next.from).or(is_own.then_some(self.cluster()?)))
+    }
+
+    /// Commits a report about a chain, and waits until this node has applied it.
+    pub(super) async fn report_chain(&self, report: ChainReport) -> Result<(), Error> {
+        let LeaderLocation::Remote(leader) = self.peer_client.leader()? else {
+            return self.commit_chain(report).await;
+        };
+        let send = async {
+            self.peer_client.rpc::<()>(leader, &PeerRpc::Chain(ChainRpc::Report(report))).await?;
+            self.peer_client.catch_up(Instant::now() + COMMIT_WAIT).await
+        };
+        timeout(COMMIT_WAIT, send).await.unwrap_or(Err(Error::OutcomeUnknown))
+    }
+
+    /// On the leader, commits a report about a chain. A repeated or outdated report is not an error,
+    /// because its sender next reads from the state how to continue.
+    pub(super) async fn commit_chain(&self, report: ChainReport) -> Result<(), Error> {
+        let system = &self.handles.system;
+        let deadline = Instant::now() + COMMIT_WAIT;
+        let outcome = match report {
+            ChainReport::Begun(chain) => {
+                system.propose(RecordBackupChain(*chain), deadline).await?
+            }
+            ChainReport::Stored(head) => {
+                system.propose(RecordBackupProgress(head), deadline).await?
+            }
+        };
+        match outcome {
+            Ok(()) | Err(Reject::AlreadyExists(_) | Reject::WrongState(_)) => Ok(()),
+            Err(reject) => Err(reject.into()),
+        }
     }
 
     fn describe(
@@ -158,7 +211,11 @@ impl BackupRecorder {
         BackupRecord { id, kind, cluster, index, at, node, node_name, file: None, contents: None }
     }
 
-    fn cluster(&self) -> Result<ClusterId, Error> {
+    pub(super) fn lineage(&self) -> Lineage {
+        self.handles.local.lineage()
+    }
+
+    pub(super) fn cluster(&self) -> Result<ClusterId, Error> {
         let cluster = self.handles.local.read(|view| view::cluster(view))?;
         Ok(cluster.ok_or(Reject::Uninitialised)?.id)
     }

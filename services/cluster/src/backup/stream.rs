@@ -46,8 +46,8 @@ const MAX_QUEUED_CHUNKS: usize = 4;
 pub struct BackupService {
     pub(super) handles: Handles,
     pub(crate) recorder: Arc<BackupRecorder>,
-    peer_client: PeerClient,
-    condition: NodeCondition,
+    pub(super) peer_client: PeerClient,
+    pub(super) condition: NodeCondition,
     /// Limits the number of concurrent backups.
     running: Arc<Semaphore>,
 }

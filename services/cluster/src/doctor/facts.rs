@@ -7,10 +7,14 @@ use model_types::{MemberRole, Minting, NodeId, Span, Time, TokenId};
 use raft_store::StorageState;
 
 use super::expiry::ExpiringGroup;
+use crate::backup::ContinuousView;
 use crate::kek::KitSummary;
 use crate::protocol::NodeFacts;
 use crate::status::overview::ClusterStatus;
 use crate::status::poller::NodeView;
+
+/// Increments take seconds, even across a change of leader.
+pub(super) const BACKUP_LAG_MAX: Span = Span(60_000);
 
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
@@ -27,6 +31,9 @@ pub(super) struct Facts {
     pub(super) backup: Option<BackupRecord>,
     pub(super) backup_interval: Option<Span>,
     pub(super) backup_failure: Option<(NodeId, String)>,
+    pub(super) continuous: Option<ContinuousView>,
+    pub(super) foreign_backups: Vec<ForeignBackups>,
+    pub(super) backup_before_use: bool,
     pub(super) drill: Option<Drill>,
     pub(super) operator_threshold: u16,
     /// `None` if the caller may not read them.
@@ -70,6 +77,25 @@ pub(super) struct BootstrapToken {
     /// `None` if the caller may not read it.
     pub(super) id: Option<TokenId>,
     pub(super) is_caller: bool,
+}
+
+/// The backups of a predecessor or successor of this cluster in one node's folder.
+#[derive(Debug)]
+pub(super) struct ForeignBackups {
+    pub(super) node: NodeId,
+    pub(super) count: u64,
+    /// The first few names. Empty if the caller may not read them.
+    pub(super) names: Vec<String>,
+}
+
+impl Facts {
+    /// The continuous backup, if it has the present state. Its time does not show that, because an
+    /// idle cluster writes no increments.
+    pub(super) fn current_chain(&self) -> Option<&ContinuousView> {
+        self.continuous
+            .as_ref()
+            .filter(|chain| chain.complete_at.is_some() && chain.lag <= BACKUP_LAG_MAX)
+    }
 }
 
 impl MemberFacts {

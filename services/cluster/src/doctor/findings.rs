@@ -1,5 +1,7 @@
 //! Decides from the facts what keeps a cluster from being fit for production.
 
+mod backups;
+
 use model::{ErasureCause, FORMAT_6, LifetimeKind, PendingErasure};
 use model_types::{Minting, Span, Time};
 use telemetry::Label;
@@ -11,7 +13,6 @@ use super::facts::{Facts, MemberFacts};
 use super::fixes::{self, PROBE_HSM, STATUS};
 use crate::status::condition::WarningKind;
 
-const BACKUP_AGE_MAX: Span = Span::from_hours(2 * 24);
 const DRILL_AGE_MAX: Span = Span::from_hours(90 * 24);
 /// Every client must learn of a new CA, which takes long.
 const CA_NOTICE: Span = Span::from_hours(90 * 24);
@@ -24,9 +25,11 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         fault_tolerance,
         exposed_keys,
         recovery_kit,
-        recent_backup,
-        backup_coverage,
-        backup_failure,
+        backups::recent_backup,
+        backups::backup_coverage,
+        backups::backup_failure,
+        backups::lag,
+        backups::blocked_material,
         drill,
         bootstrap_token,
         suspended_credentials,
@@ -41,6 +44,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     all.extend(facts.pending_erasures.iter().map(pending_erasure));
     all.extend(unnamed_erasures(facts.unnamed_erasures));
     all.extend(checks.iter().filter_map(|check| check(facts)));
+    all.extend(facts.foreign_backups.iter().map(|found| backups::foreign(facts, found)));
     all.extend(facts.failing_sinks.iter().map(|id| failing_sink(id.as_deref())));
     all.extend(facts.expiring_cas.iter().map(|ca| expiring_ca(ca.as_ref(), facts.now)));
     all.extend(facts.expiring.iter().map(expiring));
@@ -143,52 +147,6 @@ fn recovery_kit(facts: &Facts) -> Option<Finding> {
     let message = "No recovery kit covers the active KEK yet. The cluster rotates the KEK by itself, \
                    and its status shows what the rotation waits for.";
     facts.kits.iter().all(|kit| !kit.escrowed).then(|| serious(ID, message, STATUS))
-}
-
-fn recent_backup(facts: &Facts) -> Option<Finding> {
-    let two_intervals =
-        Span(facts.backup_interval.map_or(0, |interval| interval.0.saturating_mul(2)));
-    let problem = match &facts.backup {
-        None => "No backup of this cluster is known".to_owned(),
-        Some(backup) if facts.now <= backup.at.plus(BACKUP_AGE_MAX.max(two_intervals)) => {
-            return None;
-        }
-        Some(backup) => format!("The last backup is from {}", time(backup.at)),
-    };
-    let advice = match facts.backup_interval {
-        Some(_) => "check the nodes' logs for the scheduled ones",
-        None => "schedule more with a `[backup]` section in the nodes' configuration",
-    };
-    let message = format!("{problem}. Make one now, and {advice}.");
-    Some(serious("no_backup", &message, &fixes::backup(facts)))
-}
-
-fn backup_coverage(facts: &Facts) -> Option<Finding> {
-    const ID: &str = "backup_not_covered";
-    // A new backup helps only once a kit covers the active KEK.
-    let backup = facts.backup.as_ref().filter(|_| facts.kits.iter().any(|kit| kit.escrowed))?;
-    let fix = fixes::backup(facts);
-    match &backup.contents {
-        Some(contents) if facts.kits.iter().any(|kit| contents.kits.contains(&kit.id)) => None,
-        None if facts.first_kit_at < Some(backup.at) => {
-            let message = "It is not known whether a recovery kit can open the last backup. The node \
-                           that made it did not record its kits.";
-            Some(warning(ID, message, &fix))
-        }
-        Some(_) | None => {
-            let message = "No current recovery kit can open the last backup. Make a new one when \
-                           `strongroom status` shows that all keys are rewrapped.";
-            Some(serious(ID, message, &fix))
-        }
-    }
-}
-
-fn backup_failure(facts: &Facts) -> Option<Finding> {
-    let (node, cause) = facts.backup_failure.as_ref()?;
-    let member = facts.members.iter().find(|member| member.id == *node);
-    let name = member.map_or("a former member", |member| &member.name);
-    let message = format!("The last scheduled backup failed. Remove the cause on {name}: {cause}.");
-    Some(serious("backup_failed", &message, STATUS))
 }
 
 fn drill(facts: &Facts) -> Option<Finding> {

@@ -54,16 +54,23 @@ pub(super) fn backup(facts: &Facts) -> String {
 
 pub(super) fn drill(facts: &Facts) -> String {
     let file = facts.backup.as_ref().and_then(|backup| backup.file.as_deref());
-    let file = quote(&format!("./{}", file.unwrap_or("backup.age")));
+    let file = format!("./{}", file.unwrap_or("backup.age"));
+    // A restore would use the increments, and the kit may not open the full backup without them.
+    let chain = facts.continuous.as_ref().filter(|chain| chain.complete_at.is_some());
+    let destination = chain.and_then(|chain| chain.destination.as_ref());
+    let source = quote(destination.unwrap_or(&file));
     let covering = facts.backup.as_ref().and_then(|backup| backup.contents.as_ref());
     let covers = |id| covering.is_some_and(|contents| contents.kits.contains(&id));
-    let kit = facts.kits.iter().max_by_key(|kit| (covers(kit.id), kit.shares));
+    let kit = facts.kits.iter().max_by_key(|kit| {
+        let opens_source = if destination.is_some() { kit.escrowed } else { covers(kit.id) };
+        (opens_source, kit.shares)
+    });
     let share = |number| match kit {
         Some(kit) => format!("--share kit/{}.share-{number}-of-{}", kit.id, kit.shares),
         None => format!("--share kit/*.share-{number}-of-5"),
     };
     let shares: Vec<_> = (1..=kit.map_or(3, |kit| kit.threshold)).map(share).collect();
-    format!("strongroom backup drill {file} --identity backup.key --record {}", shares.join(" "))
+    format!("strongroom backup drill {source} --identity backup.key --record {}", shares.join(" "))
 }
 
 pub(super) fn bootstrap_token(token: BootstrapToken) -> String {

@@ -7,6 +7,7 @@ use model_types::{ClusterId, KitId, MachineId, Minting, TokenId};
 
 use super::*;
 use crate::KitSummary;
+use crate::backup::ContinuousView;
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 const NOW: Time = Time(1000 * DAY);
@@ -58,6 +59,9 @@ fn healthy() -> Facts {
         backup: Some(backup),
         backup_interval: None,
         backup_failure: None,
+        continuous: None,
+        foreign_backups: Vec::new(),
+        backup_before_use: false,
         drill: Some(Drill { at: Time(910 * DAY), result }),
         operator_threshold: 2,
         operator_keys: Some(vec![[4; 32], [5; 32]]),
@@ -99,6 +103,21 @@ fn backup(facts: &mut Facts) -> &mut BackupRecord {
     facts.backup.as_mut().unwrap()
 }
 
+/// Adds the continuous backup of a cluster that has been idle for long.
+fn chain(facts: &mut Facts) -> &mut ContinuousView {
+    facts.continuous.get_or_insert(ContinuousView {
+        index: 12,
+        complete_at: Some(Time(900 * DAY)),
+        lag: Span(0),
+        is_recoverable: true,
+        writer: Some(NodeId(2)),
+        destination: Some("s3://b/kms".into()),
+        is_bucket: true,
+        increments: 1,
+        failure: None,
+    })
+}
+
 fn drill(facts: &mut Facts) -> &mut Drill {
     facts.drill.as_mut().unwrap()
 }
@@ -131,6 +150,18 @@ const CASES: &[Case] = &[
     ("warning backup_not_covered", "not known", |facts| backup(facts).contents = None),
     ("serious backup_not_covered", "backup-after-9.age", |facts| { backup(facts).contents = None; facts.first_kit_at = Some(NOW); }),
     ("serious backup_failed", "kms-2: full", |facts| facts.backup_failure = Some((NodeId(2), "full".into()))),
+    ("", "", |facts| { chain(facts).lag = Span(60_000); backup(facts).at = Time(0); backup(facts).contents = None; facts.backup_before_use = true; }),
+    ("serious no_backup, serious backup_behind", "logs of kms-2", |facts| { chain(facts).lag = Span(60_001); backup(facts).at = Time(0); }),
+    ("serious no_backup", "keygen", |facts| { chain(facts).complete_at = None; facts.backup = None; }),
+    ("serious backup_behind", "cannot be used", |facts| { chain(facts).lag = Span(DAY); facts.backup_before_use = true; }),
+    ("serious backup_behind", "86400 seconds", |facts| { chain(facts).lag = Span(DAY); backup(facts).contents = None; }),
+    ("warning backup_behind", "SlowDown", |facts| chain(facts).failure = Some("SlowDown".into())),
+    ("warning backup_not_covered", "newest increment", |facts| chain(facts).is_recoverable = false),
+    ("serious new_keys_blocked", "no node writes", |facts| facts.backup_before_use = true),
+    ("serious new_keys_blocked", "stored yet", |facts| { chain(facts).complete_at = None; facts.backup_before_use = true; }),
+    ("serious new_keys_blocked, warning backup_not_covered", "no recovery kit", |facts| { chain(facts).is_recoverable = false; facts.backup_before_use = true; }),
+    ("warning foreign_backups", "kms-3 has 2 backups", |facts| facts.foreign_backups.push(ForeignBackups { node: NodeId(3), count: 2, names: Vec::new() })),
+    ("serious backup_behind, warning no_drill", "drill s3://b/kms ", |facts| { chain(facts).lag = Span(DAY); facts.drill = None; }),
     ("warning no_drill", "share-2-of-3", |facts| facts.drill = None),
     ("warning no_drill", r"'./-a'\''$(b)'", |facts| { drill(facts).at.0 -= 1; backup(facts).file = Some("-a'$(b)".into()); }),
     ("serious drill_failed", "--record", |facts| drill(facts).result.failed_versions = 1),

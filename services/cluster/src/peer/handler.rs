@@ -7,7 +7,7 @@ use pipeline::Error;
 use transport::{PeerCaller, PeerRejection};
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
-use crate::backup::{BackupRecorder, ScheduledBackups};
+use crate::backup::{BackupReason, BackupRecorder, ScheduledBackups};
 use crate::ca::CertificateManager;
 use crate::doctor::Doctor;
 use crate::handles::Handles;
@@ -118,7 +118,7 @@ impl PeerHandler {
             MemberRequest::LogStart => {
                 Ok(MemberResponse::LogStart { from: self.condition.log_start_index() })
             }
-            MemberRequest::MakeBackup => self.backups.begin().map(done),
+            MemberRequest::MakeBackup => self.backups.begin(BackupReason::Schedule).map(done),
         }
     }
 
@@ -147,7 +147,10 @@ impl PeerHandler {
                 let moved = announcement.node;
                 encode_response(self.discovery.handle_announcement(moved, announcement).await)
             }
-            PeerRpc::TakeOver(_) | PeerRpc::RecordBackup(_) | PeerRpc::Facts
+            PeerRpc::TakeOver(_)
+            | PeerRpc::RecordBackup(_)
+            | PeerRpc::Facts
+            | PeerRpc::Chain(_)
                 if self.involves_arbiter(from) =>
             {
                 encode_response::<()>(Err(Error::Forbidden))
@@ -158,6 +161,7 @@ impl PeerHandler {
             PeerRpc::RecordPurge { through, has_old_data } => {
                 encode_response(self.purges.commit(from, through, has_old_data).await)
             }
+            PeerRpc::Chain(rpc) => Box::pin(self.backups.handle(from, rpc)).await,
             PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })

@@ -37,7 +37,7 @@ fn cluster_messages_match_the_golden_file() {
 
     suite.bytes("rpc.prefix", &[RPC_PREFIX]);
     suite.message::<PeerRpc>("rpc.request");
-    assert_eq!(golden::variant_count::<PeerRpc>(), 9, "add the response of the new request below");
+    assert_eq!(golden::variant_count::<PeerRpc>(), 10, "add the response of the new request below");
     suite.message::<RpcResponse<DrainResponse>>("rpc.leave.response");
     suite.message::<RpcResponse<()>>("rpc.takeover.response");
     suite.message::<RpcResponse<Vec<String>>>("rpc.expected_members.response");
@@ -48,6 +48,9 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<super::NodeFacts>>("rpc.facts.response");
     suite.message::<RpcResponse<()>>("rpc.record_purge.response");
     suite.message::<RpcResponse<AddressCheck>>("rpc.relay.response");
+    suite.message::<RpcResponse<()>>("rpc.chain.response");
+    suite.message::<RpcResponse<super::ChainStatus>>("rpc.chain_status.response");
+    suite.message::<RpcResponse<Option<bool>>>("rpc.sees_chain.response");
 
     // Messages carry operator-signed documents as opaque bytes, so the message samples do not test
     // their encoding. Check two document types here; the golden files of the `model` crate check

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use trust::{AdmissionGrant, OperatorsLink};
 
+use super::backup::ChainRpc;
 use super::drain::DrainRpc;
 use super::location::AddressAnnouncement;
 
@@ -35,6 +36,8 @@ pub(crate) enum PeerRpc {
     /// Passes on a third member's announcement, which the receiver verifies itself. Release 0.3
     /// rejects this request.
     Relay(AddressAnnouncement),
+    /// Release 0.4 rejects these requests.
+    Chain(ChainRpc),
 }
 
 /// What `doctor` needs to know about a member besides its status.

@@ -95,6 +95,7 @@ pub(super) async fn assemble(
     roster: Roster,
     network: Network,
 ) -> Result<TestNode, OpenError> {
+    let schedule = backups::schedule_of(&dir);
     let config = raft_store::Config::new(dir, id, cluster, roster.lineage());
     // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
     // slower networks.
@@ -144,6 +145,7 @@ pub(super) async fn assemble(
     let (stop, stopped) = watch::channel(false);
     let options = TaskOptions {
         election_max,
+        schedule,
         certificate: Some(CertificateOptions::default()),
         ..TaskOptions::default()
     };

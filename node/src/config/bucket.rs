@@ -1,0 +1,74 @@
+//! The `[backup.s3]` section, which names the bucket that receives the backups.
+
+use std::str::FromStr;
+
+use outbound::{BucketConfig, CredentialsSource, DestinationError, Endpoint, Proxy, WebIdentity};
+
+use super::reader::{ConfigReader, Section};
+use super::values::{InvalidValue, path};
+
+pub(super) fn read<'a>(
+    reader: &mut ConfigReader<'a>,
+    backup: &mut Section<'a>,
+    proxy: Option<Proxy>,
+) -> Option<BucketConfig> {
+    let mut section = reader.section(backup, "backup.s3", true);
+    let bucket = reader.required(&mut section, "bucket", parse);
+    let prefix = reader.defaulted(&mut section, "prefix", "", parse);
+    let endpoint = reader.optional(&mut section, "endpoint", parse);
+    let region = if section.has("endpoint") {
+        Some(reader.optional(&mut section, "region", parse).unwrap_or_default())
+    } else {
+        reader.required(&mut section, "region", parse)
+    };
+    let ca_file = reader.optional(&mut section, "ca_file", path);
+    let credentials = credentials(reader, &mut section);
+    reader.finish(section);
+    Some(BucketConfig {
+        bucket: bucket?,
+        prefix,
+        region: region?,
+        endpoint,
+        ca_file,
+        credentials: credentials?,
+        proxy,
+    })
+}
+
+fn credentials<'a>(
+    reader: &mut ConfigReader<'a>,
+    section: &mut Section<'a>,
+) -> Option<CredentialsSource> {
+    let has_file = section.has("credentials_file");
+    let has_role =
+        ["role", "token_file", "auth_endpoint"].map(|key| section.has(key)).contains(&true);
+    if has_file == has_role {
+        reader.add_error(
+            section.line(),
+            "[backup.s3] must have exactly one source of credentials: `credentials_file`, or `role` \
+             with `token_file` and optionally `auth_endpoint`",
+        );
+        return None;
+    }
+    if has_file {
+        let path = reader.required(section, "credentials_file", path)?;
+        return Some(CredentialsSource::File { path, profile: None });
+    }
+    let role = reader.required(section, "role", |text| {
+        let reason = "must be an ARN, such as arn:aws:iam::111122223333:role/backup";
+        text.starts_with("arn:").then(|| text.to_owned()).ok_or(reason.into())
+    });
+    let token_file = reader.required(section, "token_file", path);
+    let endpoint = reader.optional(section, "auth_endpoint", |text| {
+        parse::<Endpoint>(text)?.require_confidential().map_err(|error| error.to_string().into())
+    });
+    Some(CredentialsSource::WebIdentity(WebIdentity {
+        role: role?,
+        token_file: token_file?,
+        endpoint,
+    }))
+}
+
+fn parse<T: FromStr<Err = DestinationError>>(text: &str) -> Result<T, InvalidValue> {
+    T::from_str(text).map_err(|error| error.to_string().into())
+}

@@ -1,0 +1,49 @@
+//! A node's configuration for scheduled and continuous backup.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use backup_store::Destination;
+use crypto::backup::Recipient;
+use pipeline::Error;
+
+/// A node's configuration for scheduled backups.
+#[derive(Clone, Debug)]
+pub struct BackupSchedule {
+    pub interval: Duration,
+    pub destination: Destination,
+    /// The number of full backups to retain in a folder.
+    pub keep: usize,
+    pub recipients: Vec<Recipient>,
+    /// Whether to archive the audit log next to the backups.
+    pub audit: bool,
+    /// Whether to write increments between full backups.
+    pub continuous: bool,
+}
+
+impl BackupSchedule {
+    /// Identifies the set of recipients, in whatever order they are configured.
+    pub(super) fn recipients_hash(&self) -> [u8; 32] {
+        let recipients: BTreeSet<_> = self.recipients.iter().map(ToString::to_string).collect();
+        crypto::sha256(String::from_iter(recipients).as_bytes())
+    }
+
+    /// Runs I/O on a blocking thread, so that a destination that hangs delays no other task. An
+    /// error names the destination.
+    pub(super) async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let schedule = Arc::clone(self);
+        let (sender, result) = tokio::sync::oneshot::channel();
+        let task: Box<dyn FnOnce() + Send> = Box::new(move || {
+            let done = panics::contain(|| work(&schedule));
+            drop(sender.send(done.unwrap_or_else(|panicked| Err(io::Error::other(panicked)))));
+        });
+        tokio::task::spawn_blocking(task);
+        let result = result.await.map_err(|_| Error::ShuttingDown)?;
+        result.map_err(|error| Error::Internal(format!("{}: {error}", self.destination)))
+    }
+}

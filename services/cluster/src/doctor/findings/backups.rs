@@ -1,0 +1,128 @@
+//! The findings about full backups and increments.
+
+use model_types::{NodeId, Span};
+use values::Finding;
+
+use super::{counted, serious, time, warning};
+use crate::doctor::facts::{BACKUP_LAG_MAX, Facts, ForeignBackups};
+use crate::doctor::fixes::{self, STATUS};
+
+const BACKUP_AGE_MAX: Span = Span::from_hours(2 * 24);
+
+pub(super) fn recent_backup(facts: &Facts) -> Option<Finding> {
+    if facts.current_chain().is_some() {
+        return None;
+    }
+    let two_intervals =
+        Span(facts.backup_interval.map_or(0, |interval| interval.0.saturating_mul(2)));
+    let problem = match &facts.backup {
+        None => "No backup of this cluster is known".to_owned(),
+        Some(backup) if facts.now <= backup.at.plus(BACKUP_AGE_MAX.max(two_intervals)) => {
+            return None;
+        }
+        Some(backup) => format!("The last backup is from {}", time(backup.at)),
+    };
+    let advice = match facts.backup_interval {
+        Some(_) => "check the nodes' logs for the scheduled ones",
+        None => "schedule more with a `[backup]` section in the nodes' configuration",
+    };
+    let message = format!("{problem}. Make one now, and {advice}.");
+    Some(serious("no_backup", &message, &fixes::backup(facts)))
+}
+
+pub(super) fn backup_coverage(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "backup_not_covered";
+    if facts.continuous.as_ref().is_some_and(|chain| chain.is_recoverable) {
+        return None;
+    }
+    // A new backup helps only once a kit covers the active KEK.
+    let backup = facts.backup.as_ref().filter(|_| facts.kits.iter().any(|kit| kit.escrowed))?;
+    let fix = fixes::backup(facts);
+    match &backup.contents {
+        Some(contents) if facts.kits.iter().any(|kit| contents.kits.contains(&kit.id)) => {
+            let message = "A recovery kit can open the last full backup, but not the newest increment. \
+                           Wait until `strongroom status` shows that all keys are rewrapped.";
+            facts.current_chain().map(|_| warning(ID, message, STATUS))
+        }
+        None if facts.first_kit_at < Some(backup.at) => {
+            let message = "It is not known whether a recovery kit can open the last backup. The node \
+                           that made it did not record its kits.";
+            Some(warning(ID, message, &fix))
+        }
+        Some(_) | None => {
+            let message = "No current recovery kit can open the last backup. Make a new one when \
+                           `strongroom status` shows that all keys are rewrapped.";
+            Some(serious(ID, message, &fix))
+        }
+    }
+}
+
+pub(super) fn backup_failure(facts: &Facts) -> Option<Finding> {
+    let (node, cause) = facts.backup_failure.as_ref()?;
+    let name = member_name(facts, *node);
+    let message = format!("The last scheduled backup failed. Remove the cause on {name}: {cause}.");
+    Some(serious("backup_failed", &message, STATUS))
+}
+
+pub(super) fn lag(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "backup_behind";
+    let chain = facts.continuous.as_ref()?;
+    let writer = chain.writer.map_or("the nodes", |node| member_name(facts, node));
+    let advice = match (&chain.failure, chain.complete_at) {
+        (Some(cause), _) => format!("Remove the cause: {cause}."),
+        (None, Some(_)) => format!("Check the logs of {writer}."),
+        (None, None) => "Increments begin once a scheduled full backup is stored.".to_owned(),
+    };
+    if chain.lag <= BACKUP_LAG_MAX {
+        let message = format!("The continuous backup is failing. {advice}");
+        return chain.failure.is_some().then(|| warning(ID, &message, STATUS));
+    }
+    let blocked =
+        if facts.backup_before_use { ", and new key material cannot be used" } else { "" };
+    let message = format!(
+        "The continuous backup is {} seconds behind. A restore would lose the changes of that \
+         time{blocked}. {advice}",
+        chain.lag.0 / 1000
+    );
+    Some(serious(ID, &message, STATUS))
+}
+
+pub(super) fn blocked_material(facts: &Facts) -> Option<Finding> {
+    let cause = match &facts.continuous {
+        None => {
+            "no node writes increments. Give the nodes a `[backup]` section without `continuous = false`"
+        }
+        Some(chain) if chain.complete_at.is_none() => {
+            "no scheduled full backup of this cluster is stored yet"
+        }
+        Some(chain) if !chain.is_recoverable => {
+            "no recovery kit can open the continuous backup. A new kit can once all keys are rewrapped"
+        }
+        Some(_) => return None,
+    };
+    let message = format!(
+        "New key material cannot be used. The setting `backup_before_use` is on, but {cause}."
+    );
+    facts.backup_before_use.then(|| serious("new_keys_blocked", &message, STATUS))
+}
+
+pub(super) fn foreign(facts: &Facts, found: &ForeignBackups) -> Finding {
+    let ForeignBackups { node, count, names } = found;
+    let examples = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" They include {}.", names.join(", "))
+    };
+    let message = format!(
+        "The backup folder of {} has {} of an earlier or later cluster. Nodes never delete such \
+         backups, which may hold destroyed keys, so remove them when you no longer need them.{examples}",
+        member_name(facts, *node),
+        counted(usize::try_from(*count).unwrap_or(usize::MAX), "backup")
+    );
+    warning("foreign_backups", &message, STATUS)
+}
+
+fn member_name(facts: &Facts, node: NodeId) -> &str {
+    let member = facts.members.iter().find(|member| member.id == node);
+    member.map_or("a former member", |member| &member.name)
+}

@@ -1,0 +1,275 @@
+//! Tests continuous backup into folders, and reading the chains back.
+
+mod damage;
+
+use std::fs;
+use std::io::Read;
+
+use backup_store::{
+    BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
+};
+use crypto::backup::Identities;
+use model::{BackupProgress, ChainHead, LifecycleStep, Records};
+
+use super::*;
+
+/// Reads the backup settings that [`BackupCluster::configure`] wrote beside a node's directory.
+pub(super) fn schedule_of(node_directory: &Path) -> Option<BackupSchedule> {
+    let text = fs::read_to_string(node_directory.with_extension("backup")).ok()?;
+    let (recipient, folder) = text.split_once(' ')?;
+    Some(BackupSchedule {
+        interval: Duration::from_hours(1),
+        destination: Destination::folder(folder.into()),
+        keep: 1,
+        recipients: vec![recipient.parse().unwrap()],
+        audit: false,
+        continuous: true,
+    })
+}
+
+struct NoProgress;
+
+impl Progress for NoProgress {
+    fn full_backup(&self, source: Box<dyn Read>, _: u64) -> Box<dyn Read> {
+        source
+    }
+
+    fn increments(&self, _: usize, _: usize) {}
+}
+
+struct BackupCluster {
+    cluster: TestCluster,
+    identities: Identities,
+}
+
+impl BackupCluster {
+    /// Starts one node for each folder name, and waits for the first chain.
+    async fn start(folders: &[&str]) -> Self {
+        let mut this =
+            Self { cluster: TestCluster::single_node().await, identities: Identities::generate() };
+        for (node, folder) in (1..).zip(folders) {
+            this.configure(NodeId(node), folder);
+            if node == 1 {
+                this.restart(NodeId(1)).await;
+            } else {
+                this.cluster.admit(&format!("n{node}")).await;
+            }
+        }
+        this.cluster
+            .wait_until("the cluster is steady", |cluster| cluster.is_steady(folders.len()))
+            .await;
+        this.settle().await;
+        this
+    }
+
+    fn configure(&self, node: NodeId, folder: &str) {
+        fs::create_dir_all(self.path(folder)).unwrap();
+        let text = format!("{} {}", self.identities.recipients()[0], self.path(folder).display());
+        fs::write(self.path(&format!("n{node}.backup")), text).unwrap();
+    }
+
+    async fn restart(&mut self, node: NodeId) {
+        let stopped = self.cluster.stop_node(node).await;
+        self.cluster.restart_node(&stopped, "127.0.0.1:0").await;
+        self.cluster.wait_until("a node leads", |cluster| cluster.try_leader().is_some()).await;
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.cluster.dir.path().join(name)
+    }
+
+    fn progress(&self) -> Option<BackupProgress> {
+        self.cluster.try_leader()?.replica().read(|view| view::backup_progress(view)).unwrap()
+    }
+
+    /// Waits until every change is stored, and every node has the changes since.
+    async fn settle(&self) -> ChainHead {
+        let head = std::sync::OnceLock::new();
+        let is_settled = |cluster: &TestCluster| {
+            let progress = self.progress().filter(|progress| progress.behind_since.is_none());
+            let settled = progress.and_then(|progress| progress.head).filter(|head| {
+                cluster
+                    .nodes
+                    .values()
+                    .all(|node| node.replica().journal_start() == Some(head.index))
+            });
+            settled.is_some_and(|settled| head.set(settled).is_ok())
+        };
+        self.cluster.wait_until("the backup is complete", is_settled).await;
+        *head.get().unwrap()
+    }
+
+    async fn create_key(&self, name: &str) -> ChainHead {
+        self.cluster.create_key(name).await;
+        self.settle().await
+    }
+
+    fn read(&self, folder: &str, selection: Selection) -> Result<LoadedBackup, BackupFailure> {
+        let identities = &self.identities;
+        let reader = BackupReader {
+            identities,
+            selection,
+            scratch: &tempfile::tempfile,
+            progress: &NoProgress,
+        };
+        reader.read_destination(&Destination::folder(self.path(folder)))
+    }
+
+    fn stored_keys(&self, folder: &str) -> Vec<String> {
+        key_names(&self.read(folder, Selection::default()).unwrap())
+    }
+
+    /// Returns the subfolders with increments, oldest first.
+    fn chains(&self, folder: &str) -> Vec<PathBuf> {
+        let is_chain = |path: &PathBuf| ChainName::parse(file_name(path)).is_some();
+        list(&self.path(folder)).into_iter().filter(is_chain).collect()
+    }
+
+    async fn check_shared(&self) -> Result<(), Error> {
+        let backups = &self.cluster.leader().peer_handler.backups;
+        backups.check_shared_destination(Instant::now() + TEST_TIMEOUT).await
+    }
+}
+
+fn key_names(backup: &LoadedBackup) -> Vec<String> {
+    let keys = view::all_keys(&backup.records, None, 1_000).unwrap().into_iter();
+    keys.filter(|key| key.namespace == Namespace::default())
+        .map(|key| key.name.to_string())
+        .collect()
+}
+
+fn list(folder: &Path) -> Vec<PathBuf> {
+    let mut paths: Vec<_> =
+        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    paths
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().unwrap().to_str().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chain_has_each_change_and_stops_at_a_chosen_time() {
+    let test = BackupCluster::start(&["backups"]).await;
+    let first = test.create_key("first").await;
+    let mut context = test.cluster.key_context(Action::DisableKey, "first");
+    let name = key_name("first");
+    test.cluster.keys().transition_key(&mut context, &name, LifecycleStep::Disable).await.unwrap();
+    let second = test.create_key("second").await;
+
+    let newest = test.read("backups", Selection::default()).unwrap();
+    assert_eq!(key_names(&newest), ["first", "second"]);
+    assert_eq!((newest.summary.index, newest.complete_at), (second.index, second.at));
+    let all = newest.records.scan(&[], None, usize::MAX).unwrap();
+    assert_eq!(all.len() as u64, newest.summary.records);
+    for pair in all.windows(2) {
+        assert_eq!(newest.records.scan(&[], Some(&pair[0].0), 1).unwrap(), pair[1..]);
+    }
+
+    let until = |at| test.read("backups", Selection { until: Some(at), ..Selection::default() });
+    let earlier = until(first.at).unwrap();
+    assert_eq!(key_names(&earlier), ["first"]);
+    let omitted = model::later_revocations(&earlier.records, &newest.records).unwrap();
+    let omitted: Vec<_> = omitted.iter().map(|later| (&*later.subject, &*later.change)).collect();
+    assert_eq!(omitted, [("key default/first", "disabled")]);
+    assert!(until(Time(1)).unwrap_err().to_string().contains("the oldest was made at"));
+
+    for _ in 0..3 {
+        test.cluster.encrypt("second").await;
+    }
+    let third = test.create_key("third").await;
+    assert_eq!(third.increments, second.increments + 1, "uses and progress start no increment");
+    test.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shared_chain_continues_across_leader_changes() {
+    let mut test = BackupCluster::start(&["shared"; 3]).await;
+    test.check_shared().await.unwrap();
+    let base_index = test.create_key("a").await.base_index;
+
+    let [_, next, _] = test.cluster.leader_first();
+    test.cluster
+        .leader()
+        .replica()
+        .transfer_leader(next, Instant::now() + TEST_TIMEOUT)
+        .await
+        .unwrap();
+    let is_writer = |_: &TestCluster| {
+        test.progress().and_then(|progress| progress.head).is_some_and(|head| head.writer == next)
+    };
+    test.cluster.wait_until("the new leader writes", is_writer).await;
+    test.create_key("b").await;
+
+    // Only nodes that have lost their journal are left to take over.
+    let [leader, second, third] = test.cluster.leader_first();
+    for follower in [second, third] {
+        test.restart(follower).await;
+        test.settle().await;
+    }
+    test.cluster.stop_node(leader).await;
+    assert_eq!(test.create_key("c").await.base_index, base_index);
+    assert_eq!(test.stored_keys("shared"), ["a", "b", "c"]);
+    test.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_separate_folder_holds_complete_chains() {
+    let mut test = BackupCluster::start(&["of-1", "of-2", "of-3"]).await;
+    let error = test.check_shared().await.unwrap_err().to_string();
+    assert!(error.contains("its destination lacks the newest backup"), "{error}");
+    let writer = test.create_key("a").await.writer;
+    let other = test.cluster.leader_first().into_iter().rfind(|node| *node != writer).unwrap();
+    test.cluster
+        .leader()
+        .replica()
+        .transfer_leader(other, Instant::now() + TEST_TIMEOUT)
+        .await
+        .unwrap();
+    assert_eq!(test.create_key("b").await.writer, writer);
+
+    test.cluster.stop_node(writer).await;
+    let next = test.create_key("c").await.writer;
+    assert_eq!(test.stored_keys(&format!("of-{writer}")), ["a", "b"]);
+    assert_eq!(test.stored_keys(&format!("of-{next}")), ["a", "b", "c"]);
+    test.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_resumes_the_chain_and_a_loss_replaces_it() {
+    let mut test = BackupCluster::start(&["backups"]).await;
+    let first = test.settle().await;
+    fs::rename(test.path("backups"), test.path("unmounted")).unwrap();
+    test.cluster.create_key("a").await;
+    let backups = test.cluster.leader().peer_handler.backups.clone();
+    let has_failed = async {
+        while backups.view().await.unwrap().continuous.unwrap().failure.is_none() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TEST_TIMEOUT, has_failed).await.unwrap();
+    assert!(backups.view().await.unwrap().continuous.unwrap().lag > Span(0));
+    drop(backups);
+    assert!(!test.path("backups").exists(), "a missing folder must not be created");
+    fs::rename(test.path("unmounted"), test.path("backups")).unwrap();
+    assert_eq!(test.settle().await.base_index, first.base_index);
+    assert_eq!(test.stored_keys("backups"), ["a"]);
+
+    let lost = test.chains("backups").remove(0);
+    let base = ChainName::parse(file_name(&lost)).unwrap().base;
+    fs::remove_file(test.path("backups").join(base.to_string())).unwrap();
+    assert!(test.create_key("b").await.base_index > first.base_index);
+    test.cluster.wait_until("the orphans are deleted", |_| !lost.exists()).await;
+    assert_eq!(test.stored_keys("backups"), ["a", "b"]);
+
+    test.identities = Identities::generate();
+    test.configure(NodeId(1), "backups");
+    test.restart(NodeId(1)).await;
+    test.create_key("c").await;
+    assert_eq!(test.stored_keys("backups"), ["a", "b", "c"], "for the new recipient");
+    let is_done = |cluster: &TestCluster| !cluster.leader().peer_handler.backups.status().running;
+    test.cluster.wait_until("the retention has run", is_done).await;
+    assert_eq!(test.chains("backups").len(), 2, "an extra backup deletes no recent one");
+    test.cluster.stop().await;
+}
