@@ -11,6 +11,8 @@ Values = dict[str, Any]
 TEAM = {"namespaceSelector": {"matchLabels": {"kms": "caller"}}}
 MONITORING = {"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+SCHEDULE: Values = {"interval": "6h", "recipients": [RECIPIENT]}
+BUCKET: Values = {"bucket": "kms-backups", "region": "eu-west-1", "secretName": "s3"}
 LIBRARY = {"name": "library", "mountPath": "/opt/hsm"}
 
 
@@ -285,6 +287,23 @@ INSTALLATIONS: dict[str, Installation] = {
             }
         }
     ),
+    "backups to a bucket": Installation({"backup": SCHEDULE | {"s3": BUCKET, "continuous": False}}),
+    "backups to a private S3 server, with a role": Installation(
+        {
+            "backup": {
+                **SCHEDULE,
+                "s3": {
+                    "bucket": "kms-backups",
+                    "prefix": "r&d/kms/",
+                    "endpoint": "https://s3.example:9000",
+                    "caSecretName": "s3-ca",
+                    "role": "arn:aws:iam::111122223333:role/backup",
+                    "audience": "s3.example",
+                    "authEndpoint": "https://s3.example:9000",
+                },
+            }
+        }
+    ),
     "backups to a claim": Installation(
         {
             "backup": {
@@ -419,6 +438,16 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "backups for a private key": (
         {"backup": {"interval": "1h", "recipients": ["AGE-SECRET-KEY-1"], "volume": {"emptyDir": {}}}},
         "recipients",
+    ),
+    "backups without a destination": ({"backup": SCHEDULE}, "one destination"),
+    "a bucket and a volume": ({"backup": SCHEDULE | {"s3": BUCKET, "volume": {"nfs": {}}}}, "one destination"),
+    "a bucket without credentials": ({"backup": SCHEDULE | {"s3": {"bucket": "b", "region": "r"}}}, "one source"),
+    "a bucket with keys and a role": ({"backup": SCHEDULE | {"s3": BUCKET | {"role": "arn:r"}}}, "one source"),
+    "a bucket without a region": ({"backup": SCHEDULE | {"s3": {"bucket": "b", "secretName": "s3"}}}, "a region"),
+    "a prefix with a parent folder": ({"backup": SCHEDULE | {"s3": BUCKET | {"prefix": "a/../b"}}}, "prefix"),
+    "a copy of a bucket": (
+        {"backup": SCHEDULE | {"s3": BUCKET, "copy": {"destination": "kms", "secretName": "s3"}}},
+        "volume",
     ),
     "an archive without backups": ({"backup": {"audit": True}}, "interval"),
     "a URL for a host": ({"audit": {"hosts": ["https://siem.example"]}}, "hosts"),

@@ -170,7 +170,8 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
     items = [item for source in volume for part in source.values() for item in part.get("items", [])]
     beside = {item["path"] for item in items} | files.keys()
     outbound = [one["projected"]["sources"] for one in pod["volumes"] if one["name"] == "outbound-credentials"]
-    credentials = {item["path"] for sources in outbound for source in sources for item in source["secret"]["items"]}
+    projections = [part for sources in outbound for source in sources for part in source.values()]
+    credentials = {item["path"] for part in projections for item in part.get("items", [part])}
     nodes = {file: text for file, text in files.items() if file.endswith(".toml")}
     if len(nodes) != REPLICAS_MAX:
         yield f"{len(nodes)} configurations: a node that leaves by `replicas` does not find its own"
@@ -199,6 +200,8 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
             yield f"{file}: the admin listener and the pod's ports differ"
         if set(re.findall(r'/etc/strongroom/outbound/([^"]+)', text)) != credentials:
             yield f"{file} does not use exactly the mounted credentials {sorted(credentials)}"
+        if ("folder" in settings.get("backup", {})) != ("/var/backups/strongroom" in places):
+            yield f"{file} must name a backup folder exactly if one is mounted"
         for path in paths(settings):
             folder, _, name = path.rpartition("/")
             if folder.startswith("/etc/strongroom") and folder not in places:
@@ -212,7 +215,9 @@ def of_token_review(files: dict[str, str], stateful: Object, bindings: list[Obje
     pod = stateful["spec"]["template"]["spec"]
     access = tomllib.loads(files[f"{stateful['metadata']['name']}-0.toml"]).get("access", {})
     sources = [source for volume in pod["volumes"] for source in volume.get("projected", {}).get("sources", [])]
-    has_token = any("serviceAccountToken" in source for source in sources)
+    tokens = [source["serviceAccountToken"] for source in sources if "serviceAccountToken" in source]
+    # The API server rejects a token for another audience, such as the one for the backup bucket.
+    has_token = any("audience" not in token for token in tokens)
     if has_token != ("kubernetes" in access):
         yield "a token of Kubernetes without [access.kubernetes], or the other way round"
     for binding in bindings:

@@ -205,10 +205,13 @@ node: {}
 cache: {}
 storage: {}
 
-# Scheduled backups. Set `interval`, `recipients` (public keys), `keep` and `volume`, a volume source that
-# every pod can write to, such as `nfs` or `persistentVolumeClaim`. The audit log is also archived there and
-# never deleted, unless you set `audit: false`.
-# To copy the backups to S3-compatible storage, set `copy.destination` (bucket/folder) and `copy.secretName`,
+# Backups. Set `interval`, `recipients` (public keys) and one destination:
+# - `s3`, with `bucket`, `prefix`, `region`, `endpoint` and `caSecretName`. For credentials, set either `secretName`,
+#   or `role` and optionally `audience` and `authEndpoint`. See README.md.
+# - `volume`, a volume source that every pod can write to, such as `nfs` or `persistentVolumeClaim`, with `keep`.
+# Changes between full backups are stored within seconds, unless you set `continuous: false`. The audit log is also
+# archived and never deleted, unless you set `audit: false`.
+# To copy a volume to S3-compatible storage, set `copy.destination` (bucket/folder) and `copy.secretName`,
 # and optionally `copy.schedule`, `copy.image` and `copy.resources`.
 backup: {}
 

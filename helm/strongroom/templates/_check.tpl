@@ -14,6 +14,17 @@ reasons at once.
 {{- if regexMatch "^v?0\\.1\\." .Values.image.tag -}}
 {{- $reasons = append $reasons (printf "image.tag is %s, but must be 0.2.0 or later to read this chart's configuration" .Values.image.tag) -}}
 {{- end -}}
+{{- if and .Values.backup (eq (empty (.Values.backup).volume) (empty (.Values.backup).s3)) -}}
+{{- $reasons = append $reasons "backup must have exactly one destination: backup.s3 or backup.volume" -}}
+{{- end -}}
+{{- with (.Values.backup).s3 -}}
+{{- if eq (empty .secretName) (empty .role) -}}
+{{- $reasons = append $reasons "backup.s3 must have exactly one source of credentials: secretName or role" -}}
+{{- end -}}
+{{- if not (or .region .endpoint) -}}
+{{- $reasons = append $reasons "backup.s3 must have a region, an endpoint or both" -}}
+{{- end -}}
+{{- end -}}
 {{- if hasKey ((.Values.backup).volume | default dict) "emptyDir" -}}
 {{- $reasons = append $reasons "backup.volume must not be an emptyDir, because the backups would be deleted with the pod" -}}
 {{- end -}}

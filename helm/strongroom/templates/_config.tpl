@@ -165,9 +165,26 @@ deadline = {{ toJson . }}
 {{- with .backup }}
 
 [backup]
+{{- if .volume }}
 folder = "/var/backups/strongroom"
-{{- range $key, $value := omit . "volume" "copy" }}
+{{- end }}
+{{- range $key, $value := omit . "volume" "copy" "s3" }}
 {{ $key }} = {{ toJson $value }}
+{{- end }}
+{{- with .s3 }}
+
+[backup.s3]
+{{- range $key, $value := omit . "secretName" "caSecretName" "audience" }}
+{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- if .role }}
+token_file = "/etc/strongroom/outbound/backup-token"
+{{- else }}
+credentials_file = "/etc/strongroom/outbound/backup-credentials"
+{{- end }}
+{{- if .caSecretName }}
+ca_file = "/etc/strongroom/outbound/backup-ca.crt"
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if .audit | default dict | values | compact }}

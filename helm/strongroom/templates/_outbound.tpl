@@ -25,6 +25,27 @@
     name: {{ quote . }}
     items: [{key: ca.crt, path: aws-client-ca.crt}]
 {{- end }}
+{{- with (.Values.backup).s3 }}
+{{- if .role }}
+- serviceAccountToken:
+    path: backup-token
+    audience: {{ .audience | default "sts.amazonaws.com" | quote }}
+    expirationSeconds: 3600
+{{- end }}
+{{- /* Optional, because a node must serve its keys even if it cannot back them up. */}}
+{{- with .secretName }}
+- secret:
+    name: {{ quote . }}
+    optional: true
+    items: [{key: credentials, path: backup-credentials}]
+{{- end }}
+{{- with .caSecretName }}
+- secret:
+    name: {{ quote . }}
+    optional: true
+    items: [{key: ca.crt, path: backup-ca.crt}]
+{{- end }}
+{{- end }}
 {{- range $index, $reviewer := (.Values.access).reviewers }}
 - secret:
     name: {{ quote $reviewer.secretName }}

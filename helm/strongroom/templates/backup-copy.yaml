@@ -40,9 +40,11 @@ spec:
             - name: rclone
               image: {{ .image | default "docker.io/rclone/rclone:1.73.3" | quote }}
               command: [rclone]
-              # `copy` never deletes, so a lost volume cannot empty the bucket. The excluded files are still being written.
-              args: [copy, /var/backups/strongroom, {{ print ":s3:" .destination | quote }}, --exclude, ".*.tmp",
-                --s3-no-check-bucket, --config, /dev/null, --verbose]
+              # `copy` never deletes, so a lost volume cannot empty the bucket. Hidden files are temporary or belong to this site.
+              # Increments are copied in order, so that an interrupted copy rarely has a gap. If a node deletes a file meanwhile,
+              # rclone lists the files again and retries.
+              args: [copy, /var/backups/strongroom, {{ print ":s3:" .destination | quote }}, --exclude, ".*",
+                --check-first, --order-by, name, --s3-no-check-bucket, --config, /dev/null, --verbose]
               envFrom:
                 - secretRef:
                     name: {{ .secretName | quote }}

@@ -182,7 +182,7 @@ spec:
               mountPath: /etc/strongroom/outbound
               readOnly: true
             {{- end }}
-            {{- if .Values.backup }}
+            {{- if (.Values.backup).volume }}
             - name: backup
               mountPath: /var/backups/strongroom
             {{- end }}
@@ -269,9 +269,9 @@ spec:
             defaultMode: 0440
             sources: {{- nindent 14 . }}
         {{- end }}
-        {{- with .Values.backup }}
+        {{- with (.Values.backup).volume }}
         - name: backup
-          {{- toYaml .volume | nindent 10 }}
+          {{- toYaml . | nindent 10 }}
         {{- end }}
         - name: tmp
           emptyDir:
