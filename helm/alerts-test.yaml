@@ -334,3 +334,24 @@ tests:
         eval_time: 70m
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="west",severity="critical"}', value: 1}
+
+  - name: the continuous backup recovers from a short delay, and later fails in three ways
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_backup_lag_seconds{job="kms",instance="n1"}', values: "0+0x8 70 130 0+0x50 0+60x10"}
+      - {series: 'strongroom_backup_recoverable{job="kms",instance="n1"}', values: "0+0x70"}
+      - {series: 'strongroom_recovery_kits{job="kms",instance="n1"}', values: "1+0x70"}
+      - {series: 'strongroom_backup_chains_lost_total{job="kms",instance="n1"}', values: "0+0x30 1+0x40"}
+      - {series: 'strongroom_backup_recoverable{job="new",instance="n1"}', values: "0+0x70"}
+      - {series: 'strongroom_recovery_kits{job="new",instance="n1"}', values: "0+0x70"}
+      - {series: 'strongroom_backup_lag_seconds{job="busy",instance="n1"}', values: "2+0x70"}
+      - {series: 'strongroom_backup_recoverable{job="busy",instance="n1"}', values: "1+0x70"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 10m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomBackupBehind",alertstate="firing",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomBackupNotRecoverable",alertstate="firing",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomBackupChainLost",alertstate="firing",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomNoRecoveryKit",alertstate="firing",job="new",severity="critical"}', value: 1}

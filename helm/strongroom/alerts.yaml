@@ -182,6 +182,35 @@ groups:
           description: The server logs and `strongroom status` show why the backups failed.
           manual: docs/operating/recovery.md#scheduled-backups
 
+      - alert: StrongroomBackupBehind
+        expr: max by (namespace, job) (strongroom_backup_lag_seconds) > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The continuous backup is {{ $value | humanizeDuration }} behind."
+          description: A restore would lose the newest keys and revocations. `strongroom doctor` shows the cause.
+          manual: docs/operating/backups.md#continuous-backup
+
+      # A new kit opens the backup only after all keys are rewrapped. A cluster without a kit has its own alert.
+      - alert: StrongroomBackupNotRecoverable
+        expr: |
+          max by (namespace, job) (strongroom_backup_recoverable) == 0
+          unless max by (namespace, job) (strongroom_recovery_kits) == 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: No recovery kit can open the continuous backup.
+          description: "`strongroom status` shows whether the backup or a KEK rotation is stuck."
+          manual: docs/operating/backups.md#continuous-backup
+
+      - alert: StrongroomBackupChainLost
+        expr: sum by (namespace, job) (increase(strongroom_backup_chains_lost_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Files of the current backup have disappeared from their destination.
+          description: The cluster starts a new full backup. Check the bucket's lifecycle rules, and who else can delete files.
+          manual: docs/operating/backups.md#continuous-backup
+
       - alert: StrongroomNoRecoveryKit
         expr: max by (namespace, job) (strongroom_recovery_kits) == 0
         for: 1h

@@ -178,6 +178,9 @@ fn facts(context: &Context, status: &ClusterStatus) -> Markup {
                     @else { "not scheduled" }
                 }
             }
+            @if let Some(chain) = status.backups.as_ref().and_then(|backups| backups.continuous.as_ref()) {
+                div { dt { "Continuous backup" } dd { (chain.describe()) } }
+            }
             div { dt { "Recovery kits" } dd { (status.recovery_kits.len()) } }
             @if let Some(copies) = status.audit_copies { div { dt { "Complete copies of the audit log" } dd { (copies) } } }
             div { dt { "State format" } dd { (status.format) } }

@@ -87,6 +87,9 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
             p.notice.bad { "Marked as compromised " (time(context, compromise.at)) ": " (compromise.reason) }
         }
         @for warning in &key.warnings { p.notice.bad { "This key needs attention: " (warning) } }
+        @if key.backed_up == Some(false) {
+            p.notice.warn { "This key has new material that cannot be used until it is backed up." }
+        }
         @if let Some(at) = key.destroy_at {
             p.notice.bad { "This key will be destroyed " (time(context, at)) ", on " (timestamp(at)) " UTC." }
         }

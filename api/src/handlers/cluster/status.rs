@@ -173,6 +173,22 @@ fn backups(view: BackupView, nodes: &[NodeView]) -> wire::BackupStatus {
         node: node.map(|node| node.0),
         running: view.running.map(|node| node.0),
         failure: view.failed.map(|(node, reason)| format!("{}: {reason}", label(node))),
+        continuous: view.continuous.map(|chain| wire::ContinuousBackup {
+            index: chain.index,
+            complete_at: chain.complete_at.map(render::time),
+            lag_seconds: chain.lag.0.div_ceil(1000),
+            recoverable: chain.is_recoverable,
+            writer: chain.writer.map(|node| node.0),
+            destination: chain.destination,
+            in_bucket: chain.is_bucket,
+            increments: chain.increments,
+            failure: chain.failure,
+        }),
+        foreign: view
+            .foreign_backups
+            .into_iter()
+            .map(|(node, count, _)| wire::ForeignBackups { node: node.0, count })
+            .collect(),
     }
 }
 

@@ -27,7 +27,7 @@ pub struct BackupStatus {
     pub index: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
-    /// The node whose folder holds the newest backup.
+    /// The node that wrote the newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
     /// The node that is making a backup now.
@@ -36,6 +36,68 @@ pub struct BackupStatus {
     /// Why the last scheduled backup failed. Absent if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// Absent unless a node is configured to write increments and the cluster has state format 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<ContinuousBackup>,
+    /// The nodes whose folders have backups of a predecessor or successor of this cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub foreign: Vec<ForeignBackups>,
+}
+
+/// How far the full backups and their increments are complete.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ContinuousBackup {
+    /// The index of the last Raft log entry that is stored.
+    pub index: u64,
+    /// The time of that entry, which does not advance in an idle cluster. Absent until the first full
+    /// backup is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_at: Option<Time>,
+    /// The age of the oldest change to keys or access that is not stored, rounded up. 0 if there is none.
+    pub lag_seconds: u64,
+    /// Whether a registered recovery kit can open the newest stored state.
+    pub recoverable: bool,
+    /// The node that writes the increments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<NodeId>,
+    /// The writer's folder, or `s3://BUCKET/PREFIX`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    /// Whether the destination is a bucket. The cluster does not know whether a folder is copied to
+    /// another site.
+    pub in_bucket: bool,
+    /// The number of increments since the last full backup.
+    pub increments: u64,
+    /// Why the last attempt to store an increment failed. Absent if it succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+}
+
+impl ContinuousBackup {
+    /// Says in one line how far the backup is behind, where it is, and what is wrong with it.
+    pub fn describe(&self) -> String {
+        let mut parts = vec![match (self.complete_at, self.lag_seconds) {
+            (None, _) => "waiting for the first full backup".to_owned(),
+            (Some(_), 0) => format!("up to date at index {}", self.index),
+            (Some(at), lag) => format!("{lag} s behind, complete until {at}"),
+        }];
+        parts.extend(self.destination.as_ref().map(|destination| format!("in {destination}")));
+        if self.complete_at.is_some() && !self.recoverable {
+            parts.push("no recovery kit can open it".to_owned());
+        }
+        parts
+            .extend(self.failure.as_ref().map(|cause| format!("the last attempt failed: {cause}")));
+        parts.join("; ")
+    }
+}
+
+/// The backups of other clusters in one node's folder. The node never deletes them.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ForeignBackups {
+    pub node: NodeId,
+    pub count: u64,
 }
 
 /// A list of all keys and key versions that are disabled, destroyed or scheduled for destruction.

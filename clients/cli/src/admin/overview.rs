@@ -4,8 +4,8 @@ pub(crate) mod attention;
 mod sites;
 
 use wire::{
-    BackupStatus, ClusterStatus, FormatWait, FormatWaitReason, Installation, InstallationGrant,
-    Kek, NodeStatus, RecoveryKitStatus, Succession, Survives,
+    BackupStatus, ClusterStatus, ContinuousBackup, FormatWait, FormatWaitReason, Installation,
+    InstallationGrant, Kek, NodeStatus, RecoveryKitStatus, Succession, Survives,
 };
 
 use crate::display::output::{count, facts, or_dash, rows};
@@ -63,6 +63,8 @@ fn summary(cluster: &ClusterStatus) -> Page {
     all.extend(cluster.succession.as_ref().map(|before| ("succession", succession(before))));
     let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));
     all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
+    let chain = cluster.backups.as_ref().and_then(|backups| backups.continuous.as_ref());
+    all.extend(chain.map(|chain| ("continuous backup", continuous_backup(chain, cluster))));
     all.push(("founded", describe_bootstrap(cluster.installation.as_ref())));
     all.extend(cluster.last_destruction.as_ref().map(|last| {
         (
@@ -172,6 +174,11 @@ fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
     text
 }
 
+fn continuous_backup(chain: &ContinuousBackup, cluster: &ClusterStatus) -> String {
+    let Some(writer) = chain.writer else { return chain.describe() };
+    format!("{}; written by {}", chain.describe(), node::list(&[writer], cluster))
+}
+
 /// Summarizes the cluster's recovery kits (offline keys that can recover the KEK). Without a kit,
 /// losing every HSM means losing every key.
 fn kits(kits: &[RecoveryKitStatus]) -> String {
@@ -228,6 +235,33 @@ fn format(cluster: &ClusterStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::{ContinuousBackup, continuous_backup};
+
+    #[test]
+    fn continuous_backup_shows_its_lag_and_its_problems() {
+        let cluster = crate::testing::cluster();
+        let mut chain = ContinuousBackup { index: 9, ..ContinuousBackup::default() };
+        assert_eq!(continuous_backup(&chain, &cluster), "waiting for the first full backup");
+        chain.complete_at = Some(wire::Time(0));
+        assert_eq!(
+            continuous_backup(&chain, &cluster),
+            "up to date at index 9; no recovery kit can open it"
+        );
+        let failing = ContinuousBackup {
+            lag_seconds: 75,
+            recoverable: true,
+            writer: Some(1),
+            destination: Some("s3://b".into()),
+            failure: Some("full".into()),
+            ..chain
+        };
+        assert_eq!(
+            continuous_backup(&failing, &cluster),
+            "75 s behind, complete until 1970-01-01T00:00:00.000Z; in s3://b; the last attempt \
+             failed: full; written by kms-1 (id 1)"
+        );
+    }
+
     #[test]
     fn a_missing_recovery_kit_is_pointed_out() {
         let text = super::describe(&crate::testing::cluster()).to_string();
