@@ -172,8 +172,22 @@ pub struct ReportCluster {
     /// When the newest scheduled backup was written and read back.
     pub last_backup_at: Option<Time>,
     pub backup_failure: Option<String>,
+    /// `None` if no node writes increments.
+    pub continuous_backup: Option<ReportContinuousBackup>,
     /// The last recorded restore drill, also if it is outside the period.
     pub last_drill: Option<crate::Drill>,
+}
+
+/// How far the full backups and their increments are complete.
+#[derive(Debug, Serialize)]
+pub struct ReportContinuousBackup {
+    pub complete_at: Option<Time>,
+    /// The age of the oldest change to keys or access that is not stored.
+    pub lag_seconds: u64,
+    /// Whether a recovery kit can open the newest stored state.
+    pub recoverable: bool,
+    pub destination: Option<String>,
+    pub failure: Option<String>,
 }
 
 /// The HSM slot of one node. Its properties are `None` if the node did not respond.

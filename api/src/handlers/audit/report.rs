@@ -7,7 +7,7 @@ use gateway::{Dispatcher, GatewayError, ReportPart, Services};
 use model_types::{Action, KeyName, Namespace};
 use pipeline::{Error, RequestTarget};
 use tokio::sync::mpsc;
-use values::report::{ReportCluster, ReportHsm};
+use values::report::{ReportCluster, ReportContinuousBackup, ReportHsm};
 use wire::{Code, ReportLine};
 
 use crate::handlers::cluster::status;
@@ -108,6 +108,13 @@ fn cluster(status: wire::ClusterStatus) -> ReportCluster {
         recovery_kits: status.recovery_kits.into_iter().map(|it| it.name).collect(),
         last_backup_at: backups.last_verified_at,
         backup_failure: backups.failure,
+        continuous_backup: backups.continuous.map(|chain| ReportContinuousBackup {
+            complete_at: chain.complete_at,
+            lag_seconds: chain.lag_seconds,
+            recoverable: chain.recoverable,
+            destination: chain.destination,
+            failure: chain.failure,
+        }),
         // The dispatcher adds it from the state.
         last_drill: None,
     }

@@ -172,6 +172,8 @@ impl AuditReader {
                 .collect(),
         };
         let backups = read_all(service, |view, after| view::backups(view, after, PAGE_SIZE))?;
+        let backups = backups.into_iter().filter_map(|backup| lifetime.describe(backup));
+        let chains = read_all(service, |view, after| view::backup_chains(view, after, PAGE_SIZE))?;
         let nodes: Vec<_> =
             purges.iter().map(|(member, state)| NodePurge::new(member, state)).collect();
         let earlier = successions.iter().filter(|succession| succession.at >= key.created_at);
@@ -205,7 +207,7 @@ impl AuditReader {
                     replaced_at: Time(succession.at.0),
                 })
                 .collect(),
-            backups: backups.into_iter().filter_map(|backup| lifetime.describe(backup)).collect(),
+            backups: backups.chain(lifetime.describe_chains(chains)).collect(),
             exports,
             log_covers_key: lifetime.created_index.is_some_and(|created| {
                 successions

@@ -133,7 +133,7 @@ fn destruction(report: &Report) -> Markup {
         )
     };
     html! {
-        p { "A backup from before a destruction still holds the key, wrapped under a key-encryption key. " code { "strongroom key erasure" } " lists the known copies of one key." }
+        p { "A backup or increment from before a destruction still holds the key, wrapped under a key-encryption key. " code { "strongroom key erasure" } " lists the known copies of one key." }
         (keys("Scheduled for destruction, and not destroyed yet", &report.scheduled_for_destruction))
         (keys("Destroyed keys, at any time", &report.destroyed))
         (events(report, "Destructions scheduled or cancelled in the period", &report.records.scheduling))
@@ -146,6 +146,15 @@ fn backups(report: &Report) -> Markup {
         dl {
             dt { "Last scheduled backup, verified" } dd { (optional_time(report.cluster.last_backup_at)) }
             @if let Some(failure) = &report.cluster.backup_failure { dt { "Last failure" } dd { (failure) } }
+            dt { "Continuous backup" }
+            dd {
+                @if let Some(chain) = &report.cluster.continuous_backup {
+                    @if let Some(at) = chain.complete_at { "complete until " (time(at)) ", " (chain.lag_seconds) " s behind" }
+                    @else { "waiting for the first full backup" }
+                    @if let Some(destination) = &chain.destination { ", in " (destination) }
+                    @if let Some(failure) = &chain.failure { ". Last failure: " (failure) }
+                } @else { "off" }
+            }
             dt { "Recovery kits" } dd { (list(&report.cluster.recovery_kits)) }
             dt { "Last restore drill" } dd { @if let Some(last) = &report.cluster.last_drill { (drill(last)) } @else { "none" } }
         }

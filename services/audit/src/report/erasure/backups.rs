@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{BackupKind, BackupRecord};
+use model::{BackupKind, BackupRecord, ChainRecord};
 use model_types::{ClusterId, Span, Time};
 use serde::Serialize;
 
@@ -22,7 +22,7 @@ pub(super) struct KeyLifetime {
     pub(super) predecessors: BTreeMap<ClusterId, u64>,
 }
 
-/// A backup that contains the key, or may contain it.
+/// A backup, or a folder of increments, that contains the key, or may contain it.
 #[derive(Serialize)]
 pub(super) struct KnownBackup {
     pub(super) id: String,
@@ -72,6 +72,47 @@ impl KeyLifetime {
             state_digest: backup.contents.map(|contents| contents.state_digest),
         })
     }
+
+    /// Returns the folders of increments that may contain the key. None is certain, because the
+    /// state does not record which keys an increment has.
+    pub(super) fn describe_chains(&self, chains: Vec<ChainRecord>) -> Vec<KnownBackup> {
+        // A chain's end has no time. If the key's first index is unknown, a full backup that is
+        // clearly older than the key shows that the chains that ended before it are older too.
+        let mut absent_through = BTreeMap::new();
+        for chain in chains.iter().filter(|chain| chain.at.plus(TIME_MARGIN) < self.created_at) {
+            let index = absent_through.entry(chain.cluster).or_insert(0);
+            *index = chain.base_index.max(*index);
+        }
+        let may_contain = |chain: &ChainRecord| {
+            let inherited = self.predecessors.get(&chain.cluster).copied();
+            let shared = |index: u64| index.min(inherited.unwrap_or(u64::MAX));
+            let is_related = inherited.is_some() || chain.cluster == self.cluster;
+            let last_index = chain.end.map_or(u64::MAX, |end| end.saturating_sub(1));
+            let is_older = match self.created_index {
+                Some(created) => shared(last_index) < created,
+                None => Some(&last_index) <= absent_through.get(&chain.cluster),
+            };
+            !is_related || (!is_older && shared(chain.base_index) < self.destroyed_index)
+        };
+        chains.into_iter().filter(may_contain).map(KnownBackup::from).collect()
+    }
+}
+
+impl From<ChainRecord> for KnownBackup {
+    fn from(chain: ChainRecord) -> Self {
+        Self {
+            id: format!("{}-{}", chain.cluster, chain.base_index),
+            kind: "increments",
+            cluster: chain.cluster.to_string(),
+            index: chain.base_index,
+            made_at: Some(values::Time(chain.at.0)),
+            restored_at: None,
+            node: chain.node_name,
+            file: Some(chain.folder),
+            state_digest: None,
+            certain: false,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -79,6 +120,50 @@ mod tests {
     use model::BackupKind::{Download, Restored, StartedDownload};
 
     use super::*;
+
+    #[test]
+    fn increments_are_listed_if_the_key_may_have_existed_during_their_chain() {
+        let [old, own, other] = [1, 2, 3].map(|number| ClusterId([number; 16]));
+        let day = |number: u64| Time(Span::from_hours(24 * number).0);
+        let chains = [
+            ("a", old, 10, Some(32), 1),
+            ("b", old, 30, Some(42), 2),
+            ("c", old, 40, None, 3),
+            ("d", own, 55, Some(72), 9),
+            ("e", own, 70, None, 12),
+            ("x", other, 99, None, 1),
+        ]
+        .map(|(folder, cluster, base_index, end, made)| ChainRecord {
+            cluster,
+            base_index,
+            base_bytes: 0,
+            folder: folder.into(),
+            recipients: [0; 32],
+            at: day(made),
+            node_name: "n1".into(),
+            end,
+        });
+        // The key was created on day 10, and the cluster was restored at index 50.
+        for (created_index, destroyed_index, expected) in [
+            (Some(60), 70, "dx"),
+            (Some(71), 80, "dex"),
+            (Some(72), 80, "ex"),
+            (Some(5), 30, "ax"),
+            (Some(45), 51, "cx"),
+            (None, 80, "bcdex"),
+        ] {
+            let lifetime = KeyLifetime {
+                created_at: day(10),
+                created_index,
+                destroyed_index,
+                cluster: own,
+                predecessors: [(old, 50)].into(),
+            };
+            let listed = lifetime.describe_chains(chains.to_vec());
+            let folders: String = listed.into_iter().filter_map(|backup| backup.file).collect();
+            assert_eq!(folders, expected, "{created_index:?} to {destroyed_index}");
+        }
+    }
 
     #[test]
     fn a_backup_is_left_out_only_if_it_cannot_contain_the_key() {

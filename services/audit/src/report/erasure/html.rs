@@ -14,6 +14,8 @@ pub(super) const LIMITS: &[&str] = &[
      any snapshot or copy of it, may still hold the wrapped key.",
     "The cluster does not learn when a backup is copied or deleted. A backup contains the KEK, so \
      rotating the KEK does not remove the key from it.",
+    "An entry of the kind \"increments\" is a folder with the changes since a full backup. It is \
+     listed if the key may have existed while that folder was written.",
     "Backups from before state format 6 are known only if a node found them in its backup folder. \
      A restore loses the records of later backups, and a crash can lose the record of a download.",
     "Imported material, exports, backups of this key alone, and the data keys and derived keys \

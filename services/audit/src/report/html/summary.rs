@@ -93,6 +93,14 @@ fn warnings(Report { counts, access, cluster, log, period, .. }: &Report) -> Vec
         ),
         ("No scheduled backup has been verified.", cluster.last_backup_at.is_none()),
         ("The last scheduled backup failed.", cluster.backup_failure.is_some()),
+        (
+            "The continuous backup is failing.",
+            cluster.continuous_backup.as_ref().is_some_and(|chain| chain.failure.is_some()),
+        ),
+        (
+            "No recovery kit can open the continuous backup.",
+            cluster.continuous_backup.as_ref().is_some_and(|chain| !chain.recoverable),
+        ),
         ("No restore drill has been recorded.", cluster.last_drill.is_none()),
         (
             "The last restore drill failed.",
