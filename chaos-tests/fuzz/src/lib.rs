@@ -22,8 +22,11 @@ pub type Target = fn(&[u8]) -> bool;
 /// All fuzz targets, by name.
 pub const TARGETS: &[(&str, Target)] = &[
     ("acme-request", requests::acme),
+    ("aws-credentials", outbound::fuzz::aws_credentials),
     ("aws-key-policy", |bytes| str::from_utf8(bytes).is_ok_and(aws_kms::is_translatable)),
+    ("aws-response", outbound::fuzz::aws_response),
     ("aws-signature", requests::aws_signature),
+    ("backup-chain", backup_store::fuzz),
     ("certificate-name", keys::certificate_name),
     ("certificate-request", keys::certificate_request),
     ("ciphertext", messages::ciphertext),
