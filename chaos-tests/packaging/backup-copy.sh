@@ -74,7 +74,7 @@ copy_both_ways() {
     "${job[@]}"
 }
 copy_both_ways
-expected=$(cd "$SOURCE" && find . -name '*.age' -exec sha256sum {} + | sort)
+expected=$(cd "$SOURCE" && find . -type f ! -name '.*' -exec sha256sum {} + | sort)
 echo "Losing the site. A copy from the empty directory must delete nothing."
 rm -r old "${SOURCE:?}"/*
 copy_both_ways
@@ -87,7 +87,7 @@ for copy in "$DESTINATION" "$DESTINATION-chart"; do
     mkdir new
     node_config new >new.toml
     shares=(kit/*)
-    strongroom restore --config new.toml --from "$(find backups -maxdepth 1 -name '*.age' | sort | tail -1)" --audit backups \
+    strongroom restore --config new.toml --from backups --audit backups \
         --identity backup.key --kit-share "${shares[0]}" --kit-share "${shares[1]}" --operator-key operator.pem >founding.json
     start_node new
     STRONGROOM_TOKEN=$(jq -r .token founding.json)

@@ -1,5 +1,5 @@
-//! Signs requests for the AWS KMS API and the External Key Store (XKS) API. It shares no code with the
-//! server's verification.
+//! Signs requests for the AWS KMS API, the External Key Store (XKS) API and S3. It shares no code
+//! with the server.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -62,30 +62,42 @@ impl Credentials {
 
     /// The headers that authenticate a KMS request at `host` for the next five minutes.
     pub fn headers(&self, host: &str, operation: &str, body: &[u8]) -> Headers {
-        self.sign(("kms", host, "/"), Some(format!("TrentService.{operation}")), body)
+        let headers = vec![("x-amz-target", format!("TrentService.{operation}"))];
+        self.sign("kms", &UnsignedRequest { method: "POST", host, target: "/", body }, headers)
     }
 
     /// Like [`Self::headers`], for an XKS request.
     pub fn xks_headers(&self, host: &str, path: &str, body: &[u8]) -> Headers {
-        self.sign(("kms-xks-proxy", host, path), None, body)
+        let request = UnsignedRequest { method: "POST", host, target: path, body };
+        self.sign("kms-xks-proxy", &request, Vec::new())
     }
 
-    fn sign(
+    /// Like [`Self::headers`], for an S3 request.
+    pub(crate) fn s3_headers(
         &self,
-        (service, host, path): (&str, &str, &str),
-        target: Option<String>,
+        method: &str,
+        host: &str,
+        target: &str,
         body: &[u8],
     ) -> Headers {
+        let headers = vec![("x-amz-content-sha256", sha256(body))];
+        self.sign("s3", &UnsignedRequest { method, host, target, body }, headers)
+    }
+
+    fn sign(&self, service: &str, request: &UnsignedRequest<'_>, mut headers: Headers) -> Headers {
+        let UnsignedRequest { method, host, target, body } = *request;
         let seconds = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_secs();
         let time = wire::Time(seconds * 1000).to_string().replace(['-', ':'], "");
         let time = format!("{}Z", &time[..15]);
-        let (signed, target_line) = match &target {
-            Some(target) => ("host;x-amz-date;x-amz-target", format!("x-amz-target:{target}\n")),
-            None => ("host;x-amz-date", String::new()),
-        };
-        let sha256 = |bytes: &[u8]| hex::encode(digest::digest(&digest::SHA256, bytes));
+        headers.push(("x-amz-date", time.clone()));
+        headers.sort();
+        let names: Vec<_> = headers.iter().map(|(name, _)| *name).collect();
+        let lines: Vec<_> = headers.iter().map(|(name, value)| format!("{name}:{value}")).collect();
+        let signed = format!("host;{}", names.join(";"));
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let canonical = format!(
-            "POST\n{path}\n\nhost:{host}\nx-amz-date:{time}\n{target_line}\n{signed}\n{}",
+            "{method}\n{path}\n{query}\nhost:{host}\n{}\n\n{signed}\n{}",
+            lines.join("\n"),
             sha256(body)
         );
         let scope = format!("{}/{}/{service}/aws4_request", &time[..8], self.region);
@@ -103,9 +115,21 @@ impl Credentials {
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={signed}, Signature={signature}",
             self.id
         );
-        let headers = [("authorization", authorization), ("x-amz-date", time)];
-        headers.into_iter().chain(target.map(|target| ("x-amz-target", target))).collect()
+        headers.insert(0, ("authorization", authorization));
+        headers
     }
+}
+
+struct UnsignedRequest<'a> {
+    method: &'a str,
+    host: &'a str,
+    /// The path and the query.
+    target: &'a str,
+    body: &'a [u8],
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    hex::encode(digest::digest(&digest::SHA256, bytes))
 }
 
 /// A caller of one node's AWS listener, which does not retry.

@@ -2,6 +2,7 @@
 
 pub mod acme;
 pub mod audit;
+pub mod bucket;
 pub mod corruption;
 pub mod coverage;
 pub mod digests;
@@ -11,6 +12,7 @@ mod examples;
 pub mod kmip;
 pub mod linearizability;
 pub mod planned;
+pub mod restore;
 pub mod revocation;
 pub mod secrecy;
 pub mod standby;
@@ -19,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::Operation;
 
-/// A property that a run checks. P1 to P7 are the guarantees in `docs/internals/guarantees.md`.
+/// A property that a run checks. P1 to P9 are guarantees in `docs/internals/guarantees.md`.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
@@ -37,6 +39,9 @@ pub enum Check {
     Audit,
     #[serde(rename = "P7")]
     PlannedLeaderChange,
+    #[serde(rename = "P9")]
+    Restore,
+    Bucket,
     Kmip,
     Acme,
     Digests,
@@ -66,6 +71,8 @@ impl Check {
             Self::Secrecy => ("P5", "No plaintext key is on disk or between nodes"),
             Self::Audit => ("P6", "Each acknowledged operation has one audit record"),
             Self::PlannedLeaderChange => ("P7", "A planned leader change fails no request"),
+            Self::Restore => ("P9", "A restore keeps used keys and revocations"),
+            Self::Bucket => ("bucket", "Only new key material waits for the bucket"),
             Self::Kmip => ("kmip", "No acknowledged KMIP object is lost or changed"),
             Self::Acme => ("acme", "Every CRL has all acknowledged revocations"),
             Self::Digests => ("digests", "All replicas hold the same state"),

@@ -10,6 +10,7 @@
 pub mod acme;
 pub mod aws;
 pub mod bad_disk;
+pub mod bucket;
 pub mod checks;
 pub mod collector;
 pub mod containers;

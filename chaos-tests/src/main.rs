@@ -105,11 +105,12 @@ fn list() -> Outcome<Verdict> {
     let mut lines = Vec::new();
     for (name, text) in builtin::SCENARIOS {
         let scenario = Scenario::parse(text)?;
-        let needs: BTreeSet<_> =
+        let mut needs: BTreeSet<_> =
             scenario.faults().iter().filter_map(|fault| fault.kind.requirement()).collect();
+        needs.extend(scenario.total_loss.map(|_| "SeaweedFS"));
         let needs = Vec::from_iter(needs).join(", ");
         let note = if needs.is_empty() { needs } else { format!(" Needs {needs}.") };
-        lines.push(format!("{name:18} {}{note}", scenario.description));
+        lines.push(format!("{name:20} {}{note}", scenario.description));
     }
     println!("{}", lines.join("\n"));
     Ok(Verdict::Passed)

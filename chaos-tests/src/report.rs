@@ -125,6 +125,8 @@ pub enum FaultCategory {
     Disk,
     Clock,
     Hsm,
+    /// The destination of the backups.
+    Bucket,
     /// A planned action by an operator, such as a leadership transfer.
     Maintenance,
 }

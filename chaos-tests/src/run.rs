@@ -3,6 +3,7 @@
 
 mod claims;
 mod cluster;
+mod destination;
 pub(crate) mod dev;
 mod error;
 mod faults;
@@ -15,20 +16,18 @@ pub(crate) mod process;
 mod recovery;
 mod region_loss;
 mod state;
+mod total_loss;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use self::claims::Claims;
 pub use self::cluster::Cluster;
 pub use self::error::RunError;
 use self::state::{Observations, RunState};
@@ -65,7 +64,7 @@ pub struct RunOptions {
 
 /// Runs a scenario and saves its history. Cancelling `stop` skips the remaining faults.
 pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report, RunError> {
-    let RunOptions { scenario, seed, out, .. } = options;
+    let RunOptions { scenario, seed, .. } = options;
     let version = program::run(Command::new(&options.binary).arg("--version"))?.trim().to_owned();
     eprintln!("Starting {} of {version}", units::count_of(scenario.cluster.members(), "node"));
     let canaries = Canaries::generate();
@@ -81,23 +80,48 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     }
 
     let started_at = wire::Time::now();
+    let Findings { history, observations, mut checks, healed_at } = match scenario.total_loss {
+        Some(loss) => total_loss::run(options, loss, cluster, canaries, stop).await?,
+        None => run_mixed_load(options, cluster, canaries, stop).await?,
+    };
+    checks.sort_by_key(|result| result.id);
+
+    let nodes = scenario.cluster.members();
+    let zones = scenario.cluster.member_zones().cloned().collect();
+    Ok(Report {
+        verdict: Verdict::overall(&checks),
+        scenario: options.name.clone(),
+        description: scenario.description.clone(),
+        command: options.command.clone(),
+        run: Some(RunDetails { seed: *seed, started_at, version, nodes, zones, healed_at }),
+        operations: history.0.len(),
+        statistics: Statistics::new(&history, &observations.faults),
+        faults: observations.faults,
+        leaders: observations.leaders,
+        checks,
+    })
+}
+
+/// What a run recorded, and the results of its checks.
+struct Findings {
+    history: History,
+    observations: Observations,
+    checks: Vec<CheckResult>,
+    /// When the last fault had ended.
+    healed_at: Nanos,
+}
+
+async fn run_mixed_load(
+    options: &RunOptions,
+    cluster: Cluster,
+    canaries: Canaries,
+    stop: CancellationToken,
+) -> Result<Findings, RunError> {
+    let RunOptions { scenario, seed, out, .. } = options;
     let kmip_load = cluster.start_kmip_load(*seed)?;
     let acme_load = AcmeLoad::start(&cluster, *seed);
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
-    let run = Arc::new(RunState {
-        binary: options.binary.clone(),
-        recorder: Arc::clone(&load.recorder),
-        progress: progress_bar(),
-        claims: Claims::default(),
-        claim_queue: tokio::sync::Mutex::default(),
-        active_faults: tokio::sync::RwLock::default(),
-        network_faults: Mutex::default(),
-        probes: TaskTracker::new(),
-        observations: Mutex::default(),
-        cluster,
-        canaries,
-        stop,
-    });
+    let run = RunState::new(options, cluster, canaries, Arc::clone(&load.recorder), stop);
     let mut monitors = monitor::start(&run, scenario.cluster.serve_on);
     inject_faults(&run, scenario, *seed).await;
     let healed_at = run.recorder.now();
@@ -116,12 +140,8 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
 
     let history = run.recorder.take();
     run.print(&format!("checking {}", units::count_of(history.0.len(), "operation")));
-    block_in_place(|| {
-        history.save(&out.join("history.jsonl"))?;
-        history.save_edn(&out.join("history.edn"))
-    })?;
-    let mut observations = std::mem::take(&mut *run.observations());
-    observations.faults.sort_by_key(|fault| fault.started);
+    save_history(&history, out)?;
+    let observations = run.take_observations();
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
     checks.extend([recovery, kmip, check_acme(certificates.as_ref())]);
     if let Some(coverage) = checks.iter_mut().find(|result| result.id == Check::Coverage) {
@@ -132,22 +152,14 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     if let Some(loss) = scenario.region_loss {
         checks.push(region_loss::check(&run, loss, *seed).await);
     }
-    checks.sort_by_key(|result| result.id);
     run.progress.finish_and_clear();
+    Ok(Findings { history, observations, checks, healed_at })
+}
 
-    let nodes = scenario.cluster.members();
-    let zones = scenario.cluster.member_zones().cloned().collect();
-    Ok(Report {
-        verdict: Verdict::overall(&checks),
-        scenario: options.name.clone(),
-        description: scenario.description.clone(),
-        command: options.command.clone(),
-        run: Some(RunDetails { seed: *seed, started_at, version, nodes, zones, healed_at }),
-        operations: history.0.len(),
-        statistics: Statistics::new(&history, &observations.faults),
-        faults: observations.faults,
-        leaders: observations.leaders,
-        checks,
+fn save_history(history: &History, out: &Path) -> std::io::Result<()> {
+    block_in_place(|| {
+        history.save(&out.join("history.jsonl"))?;
+        history.save_edn(&out.join("history.edn"))
     })
 }
 
@@ -186,6 +198,25 @@ fn check_records(
     seen: &Observations,
     healed_at: Nanos,
 ) -> Vec<CheckResult> {
+    let mut results = vec![
+        checks::linearizability::check(history),
+        checks::durability::check(history),
+        checks::revocation::check(history),
+        checks::planned::check(history, &seen.planned_changes),
+        seen.digests.check(scenario.cluster.members()),
+    ];
+    results.extend(check_scenario(scenario, history, seen, healed_at));
+    results.push(checks::corruption::check(&seen.corruptions, &results));
+    results
+}
+
+/// Checks the reactions and the coverage that the scenario requires.
+fn check_scenario(
+    scenario: &Scenario,
+    history: &History,
+    seen: &Observations,
+    healed_at: Nanos,
+) -> [CheckResult; 2] {
     let expectations = match seen.expectations {
         0 => CheckResult::not_applicable(Check::Expectations, "no fault has any".into()),
         count => {
@@ -201,17 +232,7 @@ fn check_records(
         }
         None => checks::coverage::check(scenario.expect, history, healed_at, &seen.faults),
     };
-    let mut results = vec![
-        checks::linearizability::check(history),
-        checks::durability::check(history),
-        checks::revocation::check(history),
-        checks::planned::check(history, &seen.planned_changes),
-        seen.digests.check(scenario.cluster.members()),
-        expectations,
-        coverage,
-    ];
-    results.push(checks::corruption::check(&seen.corruptions, &results));
-    results
+    [expectations, coverage]
 }
 
 /// Runs the checks that read the cluster's audit log and files.
@@ -238,9 +259,4 @@ async fn check_stored_data(
     let mut paths = vec![run.cluster.folder.path()];
     paths.extend(run.cluster.nodes.iter().map(|node| &*node.log));
     [audit, run.canaries.check(&client, &paths).await]
-}
-
-fn progress_bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:24} {percent:>3}%  {wide_msg}");
-    ProgressBar::new(1).with_style(style.expect("the template is valid"))
 }

@@ -21,7 +21,7 @@ use self::target::Target;
 pub use self::time_range::TimeRange;
 use crate::dev_cluster::Hsm;
 use crate::report::FaultCategory;
-use crate::workload::WorkloadOptions;
+use crate::workload::{BackupLoad, WorkloadOptions};
 
 /// The whole history is kept in memory for the checks, so a run cannot be endless.
 pub const MINUTES_MAX: u64 = 24 * 60;
@@ -43,6 +43,20 @@ pub struct Scenario {
     #[serde(default)]
     pub expect: RequiredCoverage,
     pub region_loss: Option<RegionLoss>,
+    pub total_loss: Option<TotalLoss>,
+}
+
+/// Makes the cluster back up to a bucket, and ends the run by destroying every node and restoring.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TotalLoss {
+    /// For how long the load continues once the cluster has recovered from the faults.
+    pub after: TimeRange,
+    /// For how long the bucket is then unreachable before the nodes are destroyed.
+    pub outage: Option<TimeRange>,
+    /// Whether the cluster must get through the faults without another full backup.
+    #[serde(default)]
+    pub same_chain: bool,
 }
 
 /// The last stage of a run, which destroys every voter and recovers from the first standby.
@@ -184,8 +198,16 @@ impl Scenario {
                 "cluster.standbys must be set to use [region_loss]",
             ));
         }
+        if self.total_loss.is_some() {
+            check_range("workload.clients", clients.into(), BackupLoad::CLIENTS_MIN..=256)?;
+            if self.region_loss.is_some() {
+                return Err(ScenarioError::Cluster(
+                    "a scenario must not have both [region_loss] and [total_loss]",
+                ));
+            }
+        }
         if self.nemeses.iter().any(|nemesis| nemesis.faults.is_empty())
-            || self.nemeses.is_empty() && self.duration.is_none()
+            || self.nemeses.is_empty() && self.duration.is_none() && self.total_loss.is_none()
         {
             return Err(ScenarioError::Empty);
         }
@@ -222,6 +244,10 @@ impl Scenario {
         let waits = expect.sends_requests() || expect.new_leader || expect.exits == Some(true);
         let rule = if fault.kind.needs_softhsm() && self.cluster.hsm != Hsm::SoftHsm {
             "needs hsm = \"softhsm\" in [cluster]"
+        } else if fault.kind.category() == FaultCategory::Bucket
+            && (self.total_loss.is_none() || fault.target != Target::All)
+        {
+            "needs [total_loss] and target = \"all\", because all nodes share the bucket"
         } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
             "must target a single node, because it destroys that node's data"
         } else if fault.peers.is_some() && fault.kind.category() != FaultCategory::Network {
@@ -284,6 +310,8 @@ mod tests {
             ("cluster.links = [{ between = [], round_trip = '1s' }]".into(), "two zones"),
             ("cluster = { nodes = 1, zones = ['a'], arbiter = 'c', hsm = 'softhsm' }".into(), "P5"),
             ("region_loss.lag = '1s'".into(), "cluster.standbys must be set"),
+            ("total_loss.after = '1s'\nworkload.clients = 2".into(), "from 6 to 256"),
+            (fault("kind = 'full_bucket', target = 'all'"), "needs [total_loss]"),
             (fault("kind = 'resets', peers = 'zone:x'"), "zone \"x\""),
             (fault("kind = 'kill', peers = 'n1'"), "only to network faults"),
             (fault("kind = 'kill', expect.arbiter_leads = true"), "needs cluster.arbiter"),

@@ -5,6 +5,7 @@
 mod acknowledged;
 mod acme;
 mod aws;
+mod backup;
 mod caller;
 mod command;
 mod credentials;
@@ -30,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::acknowledged::{AcknowledgedData, Value};
 pub use self::acme::AcmeLoad;
+pub use self::backup::BackupLoad;
 pub use self::caller::{Caller, WorkloadTarget};
 pub use self::kmip::KmipLoad;
 use self::mixed::MixedWorkload;

@@ -8,6 +8,23 @@ use crate::shell::{Failure, Outcome, cargo, read, run};
 /// has compiled.
 pub(crate) const DEV_FEATURES: &str = "--features=strongroom/test-features";
 
+/// Whether a build is optimized.
+#[derive(Clone, Copy)]
+pub(crate) enum Profile {
+    Dev,
+    Release,
+}
+
+impl Profile {
+    /// Returns the profile's folder in the target directory, and its option of `cargo build`.
+    pub(crate) fn folder_and_option(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Dev => ("debug", DEV_FEATURES),
+            Self::Release => ("release", "--release"),
+        }
+    }
+}
+
 /// Builds the `strongroom` binary of `cargo dev`, and returns its path.
 pub(crate) fn build_dev_server() -> Outcome<PathBuf> {
     run(&mut cargo(&["build", "--package=strongroom", DEV_FEATURES]))?;
@@ -34,9 +51,10 @@ pub(crate) fn build_pkcs11_library(profile: &str) -> Outcome<(&'static str, Path
 
 /// Builds `strongroom-bench` and returns its path. This is used instead of `cargo run`, which would
 /// enable different dependency features than the server build and so recompile everything.
-pub(crate) fn build_bench() -> Outcome<PathBuf> {
-    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom-bench", "--release"]))?;
-    Ok(target_directory()?.join("release/strongroom-bench"))
+pub(crate) fn build_bench(profile: Profile) -> Outcome<PathBuf> {
+    let (folder, option) = profile.folder_and_option();
+    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom-bench", option]))?;
+    Ok(target_directory()?.join(folder).join("strongroom-bench"))
 }
 
 /// The output of `cargo metadata` for the workspace's own crates.

@@ -8,10 +8,11 @@ mod report;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 pub(crate) use self::report::ChaosReport;
-use crate::build::{DEV_FEATURES, target_directory};
+use crate::build::{Profile, target_directory};
 use crate::released::{self, V0_4};
 use crate::shell::{Outcome, cargo, root, run};
 use crate::tools;
@@ -33,17 +34,11 @@ pub(crate) fn chaos(arguments: &[OsString]) -> ExitCode {
     ExitCode::from(INCONCLUSIVE)
 }
 
-/// Returns the command that runs a built-in scenario against an optimized server.
-pub(crate) fn optimized_run(scenario: &str) -> Outcome<Command> {
-    let mut tool = prepare(&BuildPlan::new(&[scenario.into()]), Profile::Release)?;
+/// Returns the command that runs a built-in scenario against a server of this profile.
+pub(crate) fn built_in_run(scenario: &str, profile: Profile) -> Outcome<Command> {
+    let mut tool = prepare(&BuildPlan::new(&[scenario.into()]), profile)?;
     tool.arg(scenario);
     Ok(tool)
-}
-
-#[derive(Clone, Copy)]
-enum Profile {
-    Dev,
-    Release,
 }
 
 /// The arguments of the chaos tool that affect the build.
@@ -88,10 +83,7 @@ impl BuildPlan {
 fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     let scenario = plan.scenario.as_deref().and_then(read_scenario);
     let mentions = |word: &str| scenario.as_deref().is_some_and(|text| has_string(text, word));
-    let (folder, build_option) = match profile {
-        Profile::Dev => ("debug", DEV_FEATURES),
-        Profile::Release => ("release", "--release"),
-    };
+    let (folder, build_option) = profile.folder_and_option();
     let binaries = target_directory()?.join(folder);
     let mut tool = Command::new(binaries.join(TOOL));
 
@@ -100,6 +92,7 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     {
         eprintln!("warning: continuing without SoftHSM: {failure}");
     }
+    tool.envs(scenario.as_deref().map(bucket_server).transpose()?.flatten());
     // Build the previous release first, because that overwrites the server in the target directory.
     if mentions("upgrade") && !plan.has_previous_binary {
         let previous = released::build(V0_4).inspect_err(|failure| {
@@ -118,6 +111,11 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     }
     run(&mut build)?;
     Ok(tool)
+}
+
+/// Installs SeaweedFS if the scenario with this text needs it, and returns its variable.
+fn bucket_server(scenario: &str) -> Outcome<Option<(&'static str, PathBuf)>> {
+    scenario.contains("total_loss").then(tools::seaweedfs).transpose()
 }
 
 /// Returns the text of a built-in scenario or of a scenario file, if it exists.

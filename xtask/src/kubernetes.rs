@@ -1,7 +1,6 @@
 //! Installs the programs of a real Kubernetes cluster, or only its API server and etcd.
 
 use std::ffi::OsString;
-use std::fs;
 use std::path::PathBuf;
 
 use crate::shell::Outcome;
@@ -32,7 +31,7 @@ const DEBIAN_PACKAGES: [(&str, &str); 3] = [
 /// Installs Kubernetes. Returns an environment variable that lists the folders of its programs.
 pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
     tools::system_packages(&[("nftables", "nft"), ("jq", "jq"), ("binutils", "strip")])?;
-    let mut path = install_packages("kubernetes", &CONDA_PACKAGES)?.into_os_string();
+    let mut path = tools::conda_packages("kubernetes", &CONDA_PACKAGES)?.into_os_string();
     for (package, program) in DEBIAN_PACKAGES {
         let mut folder = tools::unpack(package, program)?;
         folder.pop();
@@ -44,20 +43,6 @@ pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
 
 /// Installs the API server and etcd. Returns an environment variable that names their folder.
 pub(crate) fn install_api_server() -> Outcome<(&'static str, PathBuf)> {
-    let folder = install_packages("kubernetes-api-server", &[SERVER_PACKAGE, ETCD_PACKAGE])?;
+    let folder = tools::conda_packages("kubernetes-api-server", &[SERVER_PACKAGE, ETCD_PACKAGE])?;
     Ok(("KUBERNETES_API_SERVER_FOLDER", folder))
-}
-
-/// Installs conda-forge packages into the environment `name`, and returns its folder of programs.
-fn install_packages(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
-    let home = tools::cache()?.join("tools").join(name);
-    // This marker file is written last, so that an interrupted installation is repeated.
-    let installed = home.join("installed");
-    let wanted = packages.join(" ");
-    if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
-        println!("Installing {wanted} into {}", home.display());
-        tools::conda_environment(&home, packages)?;
-        fs::write(installed, wanted)?;
-    }
-    Ok(home.join("bin"))
 }

@@ -14,7 +14,10 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::build::{build_bench, build_pkcs11_library, build_release_server, target_directory};
+use crate::build::{
+    Profile, build_bench, build_dev_server, build_pkcs11_library, build_release_server,
+    target_directory,
+};
 use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
@@ -29,7 +32,8 @@ struct Measurement {
     /// The cargo command, without `cargo`.
     #[serde(default)]
     cargo: Vec<String>,
-    /// A built-in chaos scenario to run instead of a command. The size `MINUTES` repeats its faults.
+    /// A built-in chaos scenario to run instead of a command. The size `MINUTES` repeats its faults,
+    /// and `SEEDS` runs it with each seed from 1 to that number.
     scenario: Option<String>,
     /// The names of other measurements to run, if this one is a group with no command of its own.
     /// Each writes its own report.
@@ -41,6 +45,18 @@ struct Measurement {
     /// Extra programs to install or build first.
     #[serde(default)]
     needs: Vec<Need>,
+}
+
+impl Measurement {
+    /// The Cargo profile of the server.
+    fn server_profile(&self) -> &str {
+        self.sizes.get("SERVER_PROFILE").map_or("release", String::as_str)
+    }
+
+    /// The benchmarks and the chaos tool are optimized if the server is.
+    fn tool_profile(&self) -> Profile {
+        if self.server_profile() == "dev" { Profile::Dev } else { Profile::Release }
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,6 +84,8 @@ enum Need {
     Pykmip,
     /// The PKCS#11 library, passed as `STRONGROOM_PKCS11_MODULE`.
     Pkcs11,
+    /// The S3 server SeaweedFS, passed as `WEED_BIN`.
+    Seaweedfs,
     /// Valgrind, for callgrind.
     Valgrind,
 }
@@ -105,7 +123,7 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     let folder = target_directory()?.join("measurements");
     fs::create_dir_all(&folder)?;
     let RunResult { figures, took, outcome } = if let Some(scenario) = &measurement.scenario {
-        run_scenario(scenario, measurement.sizes.get("MINUTES"), &folder.join(name))?
+        run_scenario(scenario, measurement, &folder.join(name))?
     } else if measurement.parts.is_empty() {
         run_command(name, measurement, &folder)?
     } else {
@@ -157,13 +175,27 @@ fn run_parts(parts: &[String]) -> Outcome<RunResult> {
 }
 
 /// Runs a chaos scenario, which must pass, and keeps its output in the folder `out`.
-fn run_scenario(scenario: &str, minutes: Option<&String>, out: &Path) -> Outcome<RunResult> {
-    let mut tool = chaos::optimized_run(scenario)?;
-    tool.arg("--out").arg(out).args(minutes.map(|minutes| format!("--minutes={minutes}")));
-    let start = Instant::now();
-    run(&mut tool)?;
-    let figures = ChaosReport::load(out)?.figures();
-    Ok(RunResult { figures, took: start.elapsed(), outcome: Ok(()) })
+fn run_scenario(scenario: &str, measurement: &Measurement, out: &Path) -> Outcome<RunResult> {
+    let seeds = match measurement.sizes.get("SEEDS").map(|count| count.parse::<u32>()) {
+        None => vec![None],
+        Some(Ok(count @ 1..)) => (1..=count).map(Some).collect(),
+        Some(_) => return Err(Failure("SEEDS must be a positive number".into())),
+    };
+    let mut figures = Vec::new();
+    let mut took = Duration::ZERO;
+    for seed in seeds {
+        let mut tool = chaos::built_in_run(scenario, measurement.tool_profile())?;
+        tool.arg("--out").arg(out).args(seed.map(|seed| format!("--seed={seed}")));
+        tool.args(measurement.sizes.get("MINUTES").map(|minutes| format!("--minutes={minutes}")));
+        let start = Instant::now();
+        run(&mut tool)?;
+        took += start.elapsed();
+        let prefix = seed.map(|seed| format!("seed {seed}: ")).unwrap_or_default();
+        for (name, value) in ChaosReport::load(out)?.figures() {
+            figures.push((format!("{prefix}{name}"), value));
+        }
+    }
+    Ok(RunResult { figures, took, outcome: Ok(()) })
 }
 
 /// Runs a cargo command, which may write pictures into the folder `out`.
@@ -173,7 +205,9 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     let mut figures = Vec::new();
     let mut counts = Counts::default();
     let mut command = match measurement.cargo.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["run", "--release", "-p", "benches", "--", bench] => program(build_bench()?, &[bench]),
+        ["run", "--release", "-p", "benches", "--", bench] => {
+            program(build_bench(measurement.tool_profile())?, &[bench])
+        }
         ref words => cargo(words),
     };
     command.envs(&measurement.sizes).env("BENCH_OUTPUT", out);
@@ -202,6 +236,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::IdentityProviders => command.envs([tools::identity_providers()?]),
             Need::Pykmip => command.envs([tools::kmip_python()?]),
             Need::Pkcs11 => command.envs([build_pkcs11_library("release")?]),
+            Need::Seaweedfs => command.envs([tools::seaweedfs()?]),
             Need::Valgrind => {
                 tools::system_packages(&[("valgrind", "valgrind")])?;
                 continue;
@@ -211,11 +246,12 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     }
     // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
-        let profile = measurement.sizes.get("SERVER_PROFILE").map_or("release", String::as_str);
+        let profile = measurement.server_profile();
         // `dist` builds the `lto` profile with other features. Building it here too would overwrite
         // that binary, and repeat the slow link step.
         let server = match profile {
             "lto" => dist::dist().and_then(|_| dist::server())?,
+            "dev" => build_dev_server()?,
             _ => build_release_server(profile)?,
         };
         command.env("STRONGROOM_BIN", server);

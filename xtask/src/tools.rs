@@ -329,7 +329,26 @@ pub(crate) fn terraform((name, version): TerraformProvider) -> Outcome<[(String,
 /// a `PATH` that starts with them.
 pub(crate) fn s3_programs() -> Outcome<OsString> {
     let rclone = conda_program(&("rclone", "1.73", "rclone"))?;
-    path_with(&[rclone, conda_program(&("seaweedfs", "4.18", "weed"))?])
+    path_with(&[rclone, seaweedfs()?.1])
+}
+
+/// Installs the S3 server SeaweedFS. Returns the environment variable that names its program.
+pub(crate) fn seaweedfs() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("WEED_BIN", conda_packages("seaweedfs", &["seaweedfs=4.18"])?.join("weed")))
+}
+
+/// Installs conda-forge packages into the environment `name`, and returns its folder of programs.
+pub(crate) fn conda_packages(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
+    let home = cache()?.join("tools").join(name);
+    // This marker file is written last, so that an interrupted installation is repeated.
+    let installed = home.join("installed");
+    let wanted = packages.join(" ");
+    if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
+        println!("Installing {wanted} into {}", home.display());
+        conda_environment(&home, packages)?;
+        fs::write(installed, wanted)?;
+    }
+    Ok(home.join("bin"))
 }
 
 /// Installs a program from conda-forge and returns its path. A program on the path may have any

@@ -65,6 +65,7 @@ pub(super) fn category(category: FaultCategory) -> &'static str {
         FaultCategory::Disk => "disk",
         FaultCategory::Clock => "clock",
         FaultCategory::Hsm => "HSM",
+        FaultCategory::Bucket => "bucket",
         FaultCategory::Maintenance => "maintenance",
     }
 }

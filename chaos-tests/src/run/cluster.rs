@@ -17,6 +17,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 use wire::{Health, HsmState, Phase, Role, StorageState};
 
+use super::destination::Destination;
 use super::dev::{self, ClusterDescription, START_TIMEOUT};
 use super::node::{ManagedNode, adjust_config};
 use super::poller::Poller;
@@ -50,6 +51,7 @@ pub struct Cluster {
     pub client: Client,
     pub(super) folder: TempDir,
     pub(super) description: ClusterDescription,
+    destination: Option<Destination>,
     preload: OsString,
     arbiter_search: Option<Arc<ArbiterSearch>>,
     /// Why the nodes have no file systems of their own, if the scenario needs them.
@@ -86,6 +88,10 @@ impl Cluster {
         let previous = options.previous_binary.as_ref().filter(|_| upgrades);
         let binary = previous.unwrap_or(&options.binary);
         let description = bootstrap(binary, shape, &ports, folder.path()).await?;
+        let destination = match options.scenario.total_loss {
+            Some(_) => Some(Destination::start(&description.nodes).await?),
+            None => None,
+        };
         let mut nodes = Vec::new();
         for node in &description.nodes {
             adjust_config(&node.config)?;
@@ -109,6 +115,7 @@ impl Cluster {
             proxy,
             folder,
             description,
+            destination,
             preload,
         };
         if let Some(canaries) = canaries {
@@ -118,6 +125,11 @@ impl Cluster {
         cluster.arrange_sites().await?;
         cluster.await_healthy(START_TIMEOUT).await?;
         Ok(cluster)
+    }
+
+    /// The bucket of a scenario with `[total_loss]`.
+    pub(super) fn destination(&self) -> &Destination {
+        self.destination.as_ref().expect("only a scenario with [total_loss] uses the bucket")
     }
 
     /// Fails if the machine, the binary or the size of the cluster does not allow this fault.

@@ -18,10 +18,11 @@ use super::nemesis::{FaultNodes, OuterFaults, run_fault};
 use super::node::ManagedNode;
 use super::state::RunState;
 use crate::bad_disk::DiskFault;
+use crate::bucket::BucketFault;
 use crate::dev_cluster::Signal;
 use crate::proxy::{Delivery, Link};
 use crate::random::Random;
-use crate::report::FaultRecord;
+use crate::report::{FaultCategory, FaultRecord};
 use crate::scenario::fault::{DataFiles, FaultKind};
 use crate::scenario::schedule::ScheduledFault;
 
@@ -113,6 +114,11 @@ impl<'a> Injection<'a> {
             FaultKind::HsmOutage {} => self.impair_hsms(&format!("fail={DEVICE_ERROR}")).await,
             FaultKind::SlowHsm { delay } => self.impair_hsms(&format!("slow={}", delay.0)).await,
             FaultKind::HsmLoss {} => self.replace_hsm().await?,
+            FaultKind::SlowBucket { delay } => {
+                self.impair_bucket(BucketFault::Slow(Duration::from_millis(delay.0))).await;
+            }
+            FaultKind::FullBucket {} => self.impair_bucket(BucketFault::Full).await,
+            FaultKind::BucketOutage {} => self.impair_bucket(BucketFault::Outage).await,
             FaultKind::Restart {} => self.restart_gracefully().await?,
             FaultKind::TransferLeader {} => self.transfer_leader().await?,
             FaultKind::RemoveNode {} => self.remove_node().await?,
@@ -131,6 +137,7 @@ impl<'a> Injection<'a> {
         let mut outer = self.outer.clone();
         match self.scheduled.fault.peers {
             Some(_) => outer.has_link_fault = true,
+            None if self.record.category == FaultCategory::Bucket => {}
             None => outer.targets.extend(self.targets),
         }
         for fault in &self.scheduled.fault.during {
@@ -156,6 +163,15 @@ impl<'a> Injection<'a> {
         self.nodes().flat_map(|node| &node.hsm_faults).for_each(|hsm| hsm.set(quirk));
         self.hold().await;
         self.nodes().flat_map(|node| &node.hsm_faults).for_each(|hsm| hsm.set(""));
+    }
+
+    async fn impair_bucket(&mut self, fault: BucketFault) {
+        let proxy = &self.run.cluster.destination().proxy;
+        proxy.set_fault(Some(fault));
+        // The check `bucket` relies on the fault being active for all of the recorded time.
+        self.record.started = self.run.recorder.now();
+        self.hold().await;
+        proxy.set_fault(None);
     }
 
     /// Fails the node's HSM for good, and replaces it with an empty one.

@@ -178,6 +178,7 @@ fn resources(kind: FaultKind, nodes: &[usize]) -> Vec<Resource> {
         return each(Resource::Process).chain([Resource::DataLoss]).collect();
     }
     match kind.category() {
+        FaultCategory::Bucket => vec![Resource::Bucket],
         FaultCategory::Clock => each(Resource::Clock).collect(),
         FaultCategory::Process | FaultCategory::Disk | FaultCategory::Hsm => {
             each(Resource::Process).collect()

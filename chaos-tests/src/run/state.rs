@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressStyle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::claims::Claims;
 use super::cluster::Cluster;
-use super::lock;
+use super::{RunOptions, lock};
 use crate::checks::Violation;
 use crate::checks::corruption::CorruptionRecord;
 use crate::checks::digests::DigestLog;
@@ -60,6 +60,37 @@ pub(super) struct Observations {
 }
 
 impl RunState {
+    pub(super) fn new(
+        options: &RunOptions,
+        cluster: Cluster,
+        canaries: Canaries,
+        recorder: Arc<Recorder>,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        let style = ProgressStyle::with_template("{bar:24} {percent:>3}%  {wide_msg}");
+        Arc::new(Self {
+            binary: options.binary.clone(),
+            progress: ProgressBar::new(1).with_style(style.expect("the template is valid")),
+            claims: Claims::default(),
+            claim_queue: tokio::sync::Mutex::default(),
+            active_faults: tokio::sync::RwLock::default(),
+            network_faults: Mutex::default(),
+            probes: TaskTracker::new(),
+            observations: Mutex::default(),
+            cluster,
+            canaries,
+            recorder,
+            stop,
+        })
+    }
+
+    /// Removes and returns the observations, with the faults in the order of their start.
+    pub(super) fn take_observations(&self) -> Observations {
+        let mut observations = std::mem::take(&mut *self.observations());
+        observations.faults.sort_by_key(|fault| fault.started);
+        observations
+    }
+
     pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
         lock(&self.observations)
     }

@@ -93,6 +93,11 @@ pub enum FaultKind {
         delay: Span,
     },
     HsmLoss {},
+    SlowBucket {
+        delay: Span,
+    },
+    FullBucket {},
+    BucketOutage {},
     Restart {},
     TransferLeader {},
     RemoveNode {},
@@ -217,7 +222,7 @@ impl FaultKind {
     }
 
     fn name_and_category(self) -> (&'static str, FaultCategory) {
-        use FaultCategory::{Clock, Disk, Hsm, Maintenance, Network, Process};
+        use FaultCategory::{Bucket, Clock, Disk, Hsm, Maintenance, Network, Process};
         match self {
             Self::Kill { .. } => ("kill", Process),
             Self::Pause {} => ("pause", Process),
@@ -235,6 +240,9 @@ impl FaultKind {
             Self::HsmOutage {} => ("hsm_outage", Hsm),
             Self::SlowHsm { .. } => ("slow_hsm", Hsm),
             Self::HsmLoss {} => ("hsm_loss", Hsm),
+            Self::SlowBucket { .. } => ("slow_bucket", Bucket),
+            Self::FullBucket {} => ("full_bucket", Bucket),
+            Self::BucketOutage {} => ("bucket_outage", Bucket),
             Self::Restart {} => ("restart", Maintenance),
             Self::TransferLeader {} => ("transfer_leader", Maintenance),
             Self::RemoveNode {} => ("remove_node", Maintenance),
@@ -251,7 +259,9 @@ impl FaultKind {
         let options = match self {
             Self::Kill { during_startup: true } => "again during startup".into(),
             Self::Partition { shape } => words(shape),
-            Self::Delay { round_trip: delay } | Self::SlowHsm { delay } => delay.to_string(),
+            Self::Delay { round_trip: delay }
+            | Self::SlowHsm { delay }
+            | Self::SlowBucket { delay } => delay.to_string(),
             Self::PacketLoss { percent } => format!("{percent}%"),
             Self::FullDisk { free_mib } => format!("{free_mib} MiB free"),
             Self::DiskError { error, files } => format!("{}: {}", words(files), words(error)),

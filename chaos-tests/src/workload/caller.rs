@@ -92,7 +92,12 @@ impl Caller {
         }
     }
 
-    fn with_client(client: &Client, number: u32, recorder: Arc<Recorder>, seed: u64) -> Self {
+    pub(super) fn with_client(
+        client: &Client,
+        number: u32,
+        recorder: Arc<Recorder>,
+        seed: u64,
+    ) -> Self {
         let nodes = per_node(client);
         let vault_nodes = Vec::new();
         let aws_nodes = Vec::new();
@@ -135,10 +140,19 @@ impl Caller {
     }
 
     async fn send_once(&self, node: usize, command: &Command) -> Reply {
+        self.send_once_as(node, command, &Credential::Initial).await
+    }
+
+    pub(super) async fn send_once_as(
+        &self,
+        node: usize,
+        command: &Command,
+        credential: &Credential,
+    ) -> Reply {
         let called = self.recorder.now();
-        let reply = rest::send(&self.nodes[node], command, &Credential::Initial, None).await;
+        let reply = rest::send(&self.nodes[node], command, credential, None).await;
         let completion = Completion { reply, node, attempts: 1, last_error: None };
-        self.record(command, &Credential::Initial, called, &completion);
+        self.record(command, credential, called, &completion);
         completion.reply
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod bootstrap;
+mod bucket;
 mod doctor;
 pub(crate) mod drain;
 mod drill;

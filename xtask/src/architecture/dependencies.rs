@@ -38,7 +38,7 @@ const SERVICES: &[&str] = &[
 
 /// Crate dependencies that are forbidden even though the layer order would allow them. Each tuple
 /// lists the dependent folders, the folders they must not use, and the reason.
-const FORBIDDEN: [(&[&str], &[&str], &str); 5] = [
+const FORBIDDEN: [(&[&str], &[&str], &str); 6] = [
     (
         &["api", "protocols", "console"],
         &["services", "raft-store", "crypto/hsm"],
@@ -46,6 +46,7 @@ const FORBIDDEN: [(&[&str], &[&str], &str); 5] = [
     ),
     (&["gateway"], &["crypto/hsm"], "only services use the HSM"),
     (SERVICES, SERVICES, "services are independent of each other"),
+    (&["services/backup-store"], SERVICES, "a restore reads backups without a running cluster"),
     (&["pipeline", "raft-store"], &["crypto"], "authorization and storage never handle keys"),
     (
         &["clients", "api/types"],

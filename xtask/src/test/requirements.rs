@@ -67,6 +67,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| Ok(variables([kubernetes::install_api_server()?])),
     },
     Requirement {
+        name: "seaweedfs",
+        lowest_tier: Tier::Gate,
+        provide: |_| Ok(variables([tools::seaweedfs()?])),
+    },
+    Requirement {
         name: "s3",
         lowest_tier: Tier::Full,
         provide: |_| {

@@ -38,6 +38,8 @@ macro_rules! scenarios {
 // `command_line.rs` runs the scenario `paused-leader`.
 scenarios!(
     arbiter_leads,
+    backup_leader_change,
+    bucket_outage,
     clock_jumps,
     corruption,
     crash_loop,
@@ -45,6 +47,7 @@ scenarios!(
     distant_nodes,
     failing_disk,
     flaky_network,
+    full_bucket,
     hsm_faults,
     kek_rotation,
     leader_kill,
@@ -61,7 +64,9 @@ scenarios!(
     rolling_upgrade,
     site_links,
     site_loss,
+    slow_bucket,
     snapshot_catch_up,
+    total_loss,
     write_contention,
     zone_loss
 );

@@ -13,11 +13,13 @@ const METRIC_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Metrics that a fresh cluster does not export. They appear only after a restore, a daily
 /// integrity check or a backup, or once a sink or standby is configured or a KMIP client connects.
-const INITIALLY_ABSENT: [&str; 9] = [
+const INITIALLY_ABSENT: [&str; 11] = [
     "strongroom_audit_sink_lag_leaves",
     "strongroom_backup_interval_seconds",
+    "strongroom_backup_lag_seconds",
     "strongroom_backup_last_verified_timestamp_seconds",
     "strongroom_backup_newest_timestamp_seconds",
+    "strongroom_backup_recoverable",
     "strongroom_kmip_operations_total",
     "strongroom_scrub_finished_timestamp_seconds",
     "strongroom_standby_behind_seconds",
