@@ -7,12 +7,14 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod backup;
 pub mod callgrind;
 pub mod chart;
 pub mod child;
 pub mod cluster;
 pub mod cpu;
 pub mod etcd;
+pub mod generated_keys;
 pub mod load;
 pub mod memory;
 mod process;

@@ -3,6 +3,10 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 /// Returns the current and peak resident memory of this process, in MiB.
 ///
@@ -38,4 +42,16 @@ pub fn disk_usage(dir: &Path) -> u64 {
             Err(_) => 0,
         })
         .sum()
+}
+
+/// Runs a command that must succeed, and returns its peak memory in MiB.
+pub async fn run_for_peak_mib(command: &mut Command) -> u64 {
+    let mut child = command.spawn().expect("the program exists");
+    let mut peak_mib = 0;
+    while let Some((_, peak)) = try_process_resident_mib(child.id()) {
+        peak_mib = peak;
+        sleep(Duration::from_millis(20)).await;
+    }
+    assert!(child.wait().expect("the process ran").success(), "{:?} failed", command.get_args());
+    peak_mib
 }

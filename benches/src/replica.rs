@@ -179,7 +179,7 @@ fn blob(number: u64, version: u32) -> Vec<u8> {
 
 /// Wraps a state machine change in a Raft command, as if a client had requested it. `number` must
 /// be unique, because the command's ID is derived from it.
-fn client_command(number: u64, change: Change) -> Command {
+pub(crate) fn client_command(number: u64, change: Change) -> Command {
     Command {
         at: now(),
         operation: OperationId(id(1, number)),
@@ -235,7 +235,7 @@ pub fn version(records: &impl model::Records, key: u64) -> Option<u32> {
     record.expect("read succeeds").map(|key| key.primary.0)
 }
 
-fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
+pub(crate) fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
     CreateKey {
         namespace,
         name,

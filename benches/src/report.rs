@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use serde::Serialize;
+use tokio::time::Instant;
 
 use crate::load::RoundResult;
 
@@ -146,6 +147,13 @@ pub fn report_thresholds(thresholds: &[ThresholdResult], is_full_size: bool) -> 
     }
     let is_missed = is_full_size && thresholds.iter().any(|(_, is_met)| !is_met);
     if is_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+/// Prints the time and the peak memory of a step that ends now, and returns the memory.
+pub fn report_step(step: &str, started: Instant, peak_mib: u64) -> u64 {
+    println!("FIGURE {step}: s = {:.1}", started.elapsed().as_secs_f64());
+    println!("FIGURE {step}: peak MiB = {peak_mib}");
+    peak_mib
 }
 
 /// Formats the results as a Markdown table.

@@ -103,6 +103,22 @@ fn large_node_reports_its_figures() {
 }
 
 #[test]
+fn backup_cost_reports_its_figures() {
+    let figures = [
+        "create and first use, backup_before_use minus continuous backup: ms",
+        "encrypt, backup_before_use over no backup: requests/s",
+        "idle: increments",
+    ];
+    assert_reports(&mut benchmark("backup-cost"), &figures);
+}
+
+#[test]
+fn large_backup_reports_its_figures() {
+    let figures = ["large over small: bytes of an increment", "drill: peak MiB", "restore: s"];
+    assert_reports(&mut benchmark("large-backup"), &figures);
+}
+
+#[test]
 fn sites_measures_every_layout() {
     let figures = [
         "one site and a stopped standby, 1 caller: relative to one site",

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use benches::cluster::{env_or, metrics, target};
 use benches::load::Request;
-use benches::memory::{process_resident_mib, try_process_resident_mib};
-use benches::report::report_thresholds;
+use benches::memory::{process_resident_mib, run_for_peak_mib};
+use benches::report::{report_step, report_thresholds};
 use benches::scrape;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use crypto::backup::Identities;
@@ -156,24 +156,10 @@ async fn back_up_and_restore(cluster: &mut DevCluster) -> [u64; 2] {
     [backup_mib, report_step("restore", started, restore_mib)]
 }
 
-/// Runs a command that must succeed, and returns its peak memory in MiB.
 async fn run(command: &mut Command) -> u64 {
-    let mut child = command.stdout(Stdio::null()).spawn().expect("the program exists");
-    let mut peak_mib = 0;
-    while let Some((_, peak)) = try_process_resident_mib(child.id()) {
-        peak_mib = peak;
-        sleep(POLL_INTERVAL).await;
-    }
-    assert!(child.wait().expect("the process ran").success(), "{:?} failed", command.get_args());
-    peak_mib
+    run_for_peak_mib(command.stdout(Stdio::null())).await
 }
 
 fn server_peak_mib(cluster: &DevCluster) -> u64 {
     process_resident_mib(cluster.nodes[0].process_id).1
-}
-
-fn report_step(step: &str, started: Instant, peak_mib: u64) -> u64 {
-    println!("FIGURE {step}: s = {:.1}", started.elapsed().as_secs_f64());
-    println!("FIGURE {step}: peak MiB = {peak_mib}");
-    peak_mib
 }

@@ -5,12 +5,14 @@
 mod access_cost;
 mod access_scale;
 mod audit_isolation;
+mod backup_cost;
 mod capacity;
 mod console;
 mod create_rate;
 mod instructions;
 mod issuing;
 mod kmip;
+mod large_backup;
 mod large_node;
 mod large_state;
 mod latency;
@@ -30,12 +32,14 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("access-cost", access_cost::main),
     ("access-scale", access_scale::main),
     ("audit-isolation", audit_isolation::main),
+    ("backup-cost", backup_cost::main),
     ("capacity", capacity::main),
     ("console", console::main),
     ("create-rate", || exit_code(create_rate::main)),
     ("instructions", instructions::main),
     ("issuing", issuing::main),
     ("kmip", kmip::main),
+    ("large-backup", large_backup::main),
     ("large-node", large_node::main),
     ("large-state", large_state::main),
     ("latency", latency::main),
