@@ -292,7 +292,11 @@ async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliEr
         let has_kek =
             status.recovery_kits.iter().any(|listed| listed.id == kit.id && listed.escrowed);
         if has_kek && status.kek.outgoing.iter().all(|epoch| epoch.versions == 0) {
-            notice("take a new backup now, because the kit cannot open earlier ones");
+            notice(if status.backups.is_some_and(|backups| backups.continuous.is_some()) {
+                "the kit opens the continuous backup from now on, but no earlier state"
+            } else {
+                "take a new backup now, because the kit cannot open earlier ones"
+            });
             return Ok(());
         }
         if Instant::now() >= deadline {

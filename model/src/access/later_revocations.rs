@@ -14,7 +14,8 @@ use crate::machine::records::parse;
 use crate::machine::{Record, Records, StateReadError, tables};
 use crate::succession::pages;
 use crate::{
-    AcmeBinding, CertificateProfile, Issuer, Key, KeyVersion, Kit, NamespaceRecord, Revocation, view,
+    AcmeBinding, CertificateProfile, Issuer, Key, KeyVersion, Kit, NamespaceRecord, Revocation,
+    view,
 };
 
 /// The tables in which deleting or changing a record can be a revocation, apart from those of rules.
@@ -147,7 +148,9 @@ impl Comparison<'_> {
         let (key, value) = record;
         let change = match after {
             None => "revoked",
-            Some(after) if fingerprint(self.later, &after)? == fingerprint(self.earlier, record)? => {
+            Some(after)
+                if fingerprint(self.later, &after)? == fingerprint(self.earlier, record)? =>
+            {
                 return Ok(());
             }
             Some(_) => "changed",
@@ -196,7 +199,9 @@ impl Comparison<'_> {
                 let principal = account_principal(&key[1..]);
                 format!("principal {}", principal.ok_or_else(|| tables::malformed(key))?)
             }
-            tables::REVOCATION => format!("certificate {}", parse::<Revocation>(key, value)?.serial),
+            tables::REVOCATION => {
+                format!("certificate {}", parse::<Revocation>(key, value)?.serial)
+            }
             _ => format!("JWT or certificate with the digest {}", hex::encode(&key[1..])),
         };
         self.add(&subject, &"revoked");
@@ -205,7 +210,7 @@ impl Comparison<'_> {
 
     fn rule(&mut self, record: &Record, after: Option<Record>) -> Result<(), StateReadError> {
         let before = rule_fingerprints::of_record(record)?;
-        let change = match after.as_ref().map(rule_fingerprints::of_record).transpose()? {
+        let change = match after.map(|after| rule_fingerprints::of_record(&after)).transpose()? {
             Some(after) if before.iter().all(|rule| after.contains(rule)) => return Ok(()),
             _ if record.0[0] == tables::NAMESPACE => "frozen or deleted",
             Some(_) => "changed",
@@ -257,6 +262,13 @@ fn rule_subject(record: &Record) -> Result<String, StateReadError> {
             let AcmeBinding { namespace, ca, name, .. } = parse(key, value)?;
             format!("ACME binding {name} of the CA {namespace}/{ca}")
         }
+        tables::BACKUP_BEFORE_USE => "setting backup_before_use".into(),
+        tables::ACCESS => "setting minting".into(),
+        tables::DEVELOPMENT => "setting development".into(),
+        tables::SETTINGS => "setting min_destruction_after or idempotency_window".into(),
+        tables::AUDIT_SETTINGS => "settings of the audit log".into(),
+        tables::KEY_SETTINGS => "settings for keys".into(),
+        tables::PROTOCOL_SETTINGS => "settings for plaintext export and KMIP".into(),
         _ => {
             let rules = rule_fingerprints::of_record(record)?;
             rules.first().map_or("settings", |rule| rule_fingerprints::kind(rule)).replace('_', " ")

@@ -4,6 +4,7 @@ use super::change::BackupChange;
 use super::continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
 use super::state::{BackupRecord, Drill};
 use super::view;
+use crate::KitChange;
 use crate::machine::records::{FULL_SCAN_LIMIT, range};
 use crate::machine::{ApplyContext, ApplyError, Change, Receipt, Reject, tables};
 
@@ -32,6 +33,12 @@ impl ApplyContext<'_> {
             && !matches!(change, Change::Backup(_))
             && let Some(mut progress) = view::backup_progress(&self.draft)?
         {
+            // The dropped kit may be the only one that opens the stored state. The next increment
+            // reports whether another does.
+            if let (Change::Kit(KitChange::DropKit(_)), Some(head)) = (change, &mut progress.head) {
+                head.is_recoverable &=
+                    progress.behind_since.is_none() && view::is_recoverable(&self.draft)?;
+            }
             progress.last_change = self.revision.0;
             progress.behind_since.get_or_insert(self.now);
             self.draft.put(vec![tables::BACKUP_PROGRESS], &progress);

@@ -112,6 +112,16 @@ impl AuditArchives {
         Ok(Some(result))
     }
 
+    /// Returns a warning if the archive is older than the restored state.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.outdated.first().map(|first| {
+            format!(
+                "the audit archive is older than the restored state, so the audit log lacks records \
+                 from leaf {first} on. Those that were archived are in {UNVERIFIED_FILE} in the data directory"
+            )
+        })
+    }
+
     /// Handles audit archives that are too incomplete to be verified against the backup: writes
     /// their records to a separate file in `directory`, and warns about the missing records.
     pub(super) fn save_unverified(

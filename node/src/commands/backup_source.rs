@@ -15,6 +15,7 @@ use outbound::BucketConfig;
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 
+use super::key_counts::KeyCounts;
 use crate::logging::print_stderr;
 
 /// How many increments are verified between two lines of progress.
@@ -40,7 +41,7 @@ pub(super) struct Coverage {
     #[serde(skip_serializing_if = "Option::is_none")]
     omitted_revocations: Option<Vec<LaterRevocation>>,
     #[serde(skip)]
-    other_warnings: Vec<String>,
+    pub(super) other_warnings: Vec<String>,
 }
 
 impl Coverage {
@@ -91,7 +92,12 @@ pub(super) fn read(
         accepts_incomplete: state.accept_incomplete,
     };
     let reader = BackupReader { identities, selection, scratch, progress: &TerminalProgress };
-    if !is_bucket(source) && !source.is_dir() {
+    let is_file = if is_bucket(source) {
+        source.extension().is_some_and(|extension| extension == "age")
+    } else {
+        !source.is_dir()
+    };
+    if is_file {
         let backup = read_file(&reader, source)?;
         let complete_at = wire::Time(backup.complete_at.0);
         return Ok((backup, Coverage { complete_at, ..Coverage::default() }));
@@ -109,31 +115,39 @@ pub(super) fn read(
     };
     if selection.until.is_some() {
         // Damage after the chosen time may be the very reason for `--until`, so it only warns.
-        let problems = match compare_with_newest(reader, &destination, &backup) {
-            Ok((omitted, problems)) => {
-                coverage.omitted_revocations = Some(omitted);
-                problems
-            }
-            Err(failure) => vec![failure.to_string()],
-        };
+        let problems = compare_with_newest(reader, &destination, &backup, &mut coverage)
+            .unwrap_or_else(|failure| vec![failure.to_string()]);
         let warn = |problem| format!("--until may omit revocations that are not listed: {problem}");
         coverage.other_warnings.extend(problems.iter().map(warn));
     }
     Ok((backup, coverage))
 }
 
-/// Returns the revocations between `backup` and the most recent state, and that state's problems.
+/// Adds to `coverage` what `backup` lacks of the most recent state. Returns that state's problems.
 fn compare_with_newest(
     reader: BackupReader<'_>,
     source: &Destination,
     backup: &LoadedBackup,
-) -> Result<(Vec<LaterRevocation>, Vec<String>), BackupFailure> {
+    coverage: &mut Coverage,
+) -> Result<Vec<String>, BackupFailure> {
     let selection =
         Selection { until: None, cluster: Some(backup.cluster.id), accepts_incomplete: true };
     let newest = BackupReader { selection, ..reader }.read_destination(source)?;
-    let omitted = model::later_revocations(&backup.records, &newest.records)
-        .map_err(|error| BackupFailure::inconclusive(source, &error))?;
-    Ok((omitted.into_iter().collect(), newest.chain.unwrap_or_default().problems))
+    let unreadable = |error| BackupFailure::inconclusive(source, &error);
+    let omitted = model::later_revocations(&backup.records, &newest.records).map_err(unreadable)?;
+    coverage.omitted_revocations = Some(omitted.into_iter().collect());
+    let before = KeyCounts::count(&backup.records).map_err(unreadable)?;
+    let after = KeyCounts::count(&newest.records).map_err(unreadable)?;
+    if newest.summary.index == backup.summary.index {
+        coverage.other_warnings.push("--until omits nothing: this is the most recent state".into());
+    } else if after.versions > before.versions {
+        coverage.other_warnings.push(format!(
+            "--until omits later key material, so the data under it will not decrypt (keys: {}, key versions: {})",
+            after.keys.saturating_sub(before.keys),
+            after.versions - before.versions
+        ));
+    }
+    Ok(newest.chain.unwrap_or_default().problems)
 }
 
 fn read_file(reader: &BackupReader<'_>, path: &Path) -> Result<LoadedBackup, BackupFailure> {
@@ -144,6 +158,17 @@ fn read_file(reader: &BackupReader<'_>, path: &Path) -> Result<LoadedBackup, Bac
         return Err(BackupFailure::inconclusive(&name, &cause));
     }
     let unreadable = |error: io::Error| BackupFailure::inconclusive(&name, &error);
+    if let Some((prefix, object)) = name.rsplit_once('/').filter(|_| is_bucket(path)) {
+        let bucket = destination(Path::new(prefix)).map_err(BackupFailure::Inconclusive)?;
+        let entries = bucket.list("", None).map_err(unreadable)?;
+        let entry = entries.iter().find(|entry| entry.path == object);
+        let entry = entry.ok_or_else(|| BackupFailure::inconclusive(&name, &"no such object"))?;
+        let bytes = bucket.size(entry).map_err(unreadable)?;
+        return reader.read_file(&name, bucket.open(entry).map_err(unreadable)?, bytes);
+    }
+    if name.contains("://") && !path.exists() {
+        return Err(BackupFailure::inconclusive(&name, &"a URL must be `s3://BUCKET/PREFIX`"));
+    }
     let file = if path == Path::new("-") {
         io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {

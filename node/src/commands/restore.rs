@@ -87,7 +87,8 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
         Ok::<_, String>((backup, coverage, archives))
     });
-    let (backup, coverage, archives) = read.await.map_err(text)??;
+    let (backup, mut coverage, archives) = read.await.map_err(text)??;
+    coverage.other_warnings.extend(archives.as_ref().and_then(AuditArchives::warning));
     print_stderr(format_args!(
         "the backup is intact: cluster {} at index {}, {} records, complete up to {}",
         backup.summary.cluster, backup.summary.index, backup.summary.records, coverage.complete_at

@@ -379,7 +379,7 @@ pub(crate) fn seed_replica(
             let first = missing.start;
             let last = missing.end - 1;
             print_stderr(format_args!(
-                "leaves {first} to {last} are not copied: they are missing or damaged, or do not \
+                "leaves {first} to {last} are not copied: they are missing, unverified or damaged, or do not \
                  fit on the disk"
             ));
         }

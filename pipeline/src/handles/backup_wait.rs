@@ -53,7 +53,7 @@ impl LocalState {
 
     /// Waits briefly for the backup of all material that is pending now.
     pub(super) async fn await_pending_material(&self, deadline: Instant) -> Result<(), Error> {
-        let index = self.read(|view| view.index());
+        let index = self.replica().applied_index();
         let is_released = |records: &dyn Records| view::is_released_through(records, index);
         self.wait_for(&is_released, wait_end(OPERATION_WAIT_MAX, deadline)).await.map(drop)
     }

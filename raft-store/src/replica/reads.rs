@@ -33,6 +33,11 @@ impl Replica {
         })
     }
 
+    /// Returns the index of the last log entry that this node has applied.
+    pub fn applied_index(&self) -> u64 {
+        self.0.store.meta().index()
+    }
+
     /// Waits until this node has applied the log up to `index`. Works on followers too.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
         let _stage = stages::enter(Stage::Commit);

@@ -15,13 +15,22 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns the backups that are not among the newest `keep`, and are older than `keep`
-    /// intervals. The age matters because a new chain adds a backup outside the schedule.
+    /// Returns the backups that are older than both the newest `keep` and `keep` intervals. A new
+    /// chain adds a backup outside the schedule, so only backups about an interval apart are counted.
     pub fn expired(&self, mut backups: Vec<BackupName>, now: Time) -> Vec<BackupName> {
         // Log indexes give the true order, even if a node's clock was wrong.
         backups.sort_by_key(|backup| (backup.index, backup.at));
-        backups.truncate(backups.len().saturating_sub(self.keep.max(1)));
-        let history_ms = self.interval.as_millis() * self.keep as u128;
+        let interval_ms = self.interval.as_millis();
+        let mut counted: Vec<Time> = Vec::new();
+        while counted.len() < self.keep.max(1)
+            && let Some(backup) = backups.pop()
+        {
+            let distance_ms = counted.last().map(|newer| newer.0.abs_diff(backup.at.0));
+            if distance_ms.is_none_or(|distance| u128::from(distance) >= interval_ms * 9 / 10) {
+                counted.push(backup.at);
+            }
+        }
+        let history_ms = interval_ms * self.keep as u128;
         backups.retain(|backup| u128::from(now.0.saturating_sub(backup.at.0)) >= history_ms);
         backups
     }
@@ -44,6 +53,7 @@ mod tests {
         assert_eq!(expired(&[10, 20, 30], 30), [1], "on schedule, `keep` backups remain");
         assert_eq!(expired(&[10, 20, 27, 28, 29, 30], 30), [1]);
         assert_eq!(expired(&[10, 20, 30], 900), [1], "the newest stay at any age");
+        assert_eq!(expired(&[10, 20, 90, 91, 92], 92), [1], "restarts after an outage");
         assert_eq!(expired(&[50, 60, 5], 900), [1], "a clock that went back");
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -444,7 +445,7 @@ impl ClusterServices {
             tokio::spawn(until_stopped(stop, token_sweeper.run())),
             tokio::spawn(until_stopped(stop, self.background.formats.clone().watch())),
             tokio::spawn(until_stopped(stop, self.authorities.clone().run())),
-            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().run())),
+            tokio::spawn(self.background.scheduled.clone().run(stop.clone()).boxed()),
             tokio::spawn(until_stopped(stop, self.background.scaling.clone().run())),
             tokio::spawn(until_stopped(stop, monitor.run())),
             tokio::spawn(until_stopped(stop, self.overview.standbys.clone().run())),

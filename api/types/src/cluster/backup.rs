@@ -80,7 +80,7 @@ impl ContinuousBackup {
         let mut parts = vec![match (self.complete_at, self.lag_seconds) {
             (None, _) => "waiting for the first full backup".to_owned(),
             (Some(_), 0) => format!("up to date at index {}", self.index),
-            (Some(at), lag) => format!("{lag} s behind, complete until {at}"),
+            (Some(at), lag) => format!("{lag} s behind, complete up to {at}"),
         }];
         parts.extend(self.destination.as_ref().map(|destination| format!("in {destination}")));
         if self.complete_at.is_some() && !self.recoverable {

@@ -257,7 +257,7 @@ mod tests {
         };
         assert_eq!(
             continuous_backup(&failing, &cluster),
-            "75 s behind, complete until 1970-01-01T00:00:00.000Z; in s3://b; the last attempt \
+            "75 s behind, complete up to 1970-01-01T00:00:00.000Z; in s3://b; the last attempt \
              failed: full; written by kms-1 (id 1)"
         );
     }

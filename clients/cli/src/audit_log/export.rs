@@ -214,7 +214,7 @@ async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<
     let Some(tile) = Tile::covering(None, leaves.clone()).next() else { return Ok(leaves.start) };
     match fetch(client, tile).await {
         Err(error) if error.code() == Some(wire::Code::NotFound) => Err(CliError::local(
-            "this log begins in the middle of a tile, as after a restore without --audit: use --jsonl",
+            "this log begins in the middle of a tile, as after a restore that lacked audit records: use --jsonl",
         )),
         served => Ok(served.map(|_| tile.leaves().start)?),
     }

@@ -149,7 +149,7 @@ fn backups(report: &Report) -> Markup {
             dt { "Continuous backup" }
             dd {
                 @if let Some(chain) = &report.cluster.continuous_backup {
-                    @if let Some(at) = chain.complete_at { "complete until " (time(at)) ", " (chain.lag_seconds) " s behind" }
+                    @if let Some(at) = chain.complete_at { "complete up to " (time(at)) ", " (chain.lag_seconds) " s behind" }
                     @else { "waiting for the first full backup" }
                     @if let Some(destination) = &chain.destination { ", in " (destination) }
                     @if let Some(failure) = &chain.failure { ". Last failure: " (failure) }

@@ -54,10 +54,11 @@ impl Catalog {
         }
         if chains.is_empty() {
             let reasons: Vec<_> = ignored.iter().map(|reason| format!("\n  {reason}")).collect();
-            let cause = "it has no backup: name the folder or prefix that holds `strongroom-*.age`";
+            let cause = "it has no backup: name the folder or prefix that directly holds `strongroom-*.age`";
             return Err(unusable(&format_args!("{cause}{}", reasons.concat())));
         }
-        let chains = select_cluster(chains, cluster).map_err(|cause| unusable(&cause))?;
+        let chains =
+            select_cluster(chains, cluster, &mut ignored).map_err(|cause| unusable(&cause))?;
         Ok(Self { chains, ignored })
     }
 
@@ -138,7 +139,11 @@ fn identify(
 }
 
 /// Keeps the chains of one cluster, because log indexes of two clusters cannot be compared.
-fn select_cluster(mut chains: Vec<Chain>, wanted: Option<ClusterId>) -> Result<Vec<Chain>, String> {
+fn select_cluster(
+    mut chains: Vec<Chain>,
+    wanted: Option<ClusterId>,
+    ignored: &mut Vec<String>,
+) -> Result<Vec<Chain>, String> {
     let clusters: BTreeSet<_> = chains.iter().filter_map(|chain| chain.cluster).collect();
     let selected = match wanted {
         Some(id) if clusters.contains(&id) || clusters.is_empty() => Some(id),
@@ -149,18 +154,25 @@ fn select_cluster(mut chains: Vec<Chain>, wanted: Option<ClusterId>) -> Result<V
         }
         None => {
             return Err(format!(
-                "it has backups of several clusters, and the newest may be from a rehearsal. Choose \
-                 one with --cluster:{}",
+                "it has backups of several clusters, because every restore or rehearsal creates a new \
+                 one. Choose the cluster that last served production with --cluster:{}",
                 describe_clusters(&chains, &clusters)
             ));
         }
     };
-    let lineage_of = |chain: &Chain| chain.name.map(|name| name.lineage);
-    let lineage = chains.iter().filter(|chain| chain.cluster == selected).find_map(lineage_of);
-    chains.retain(|chain| match chain.cluster {
-        Some(_) => chain.cluster == selected,
-        None => lineage.is_none() || lineage_of(chain) == lineage,
-    });
+    let own = chains.iter().filter(|chain| chain.cluster == selected);
+    let newest = own.filter_map(|chain| chain.name).max();
+    let is_newer = |chain: &Chain| match chain.name.zip(newest) {
+        Some((name, newest)) => name.lineage == newest.lineage && name.at >= newest.at,
+        None => chain.name.is_some(),
+    };
+    let newer = chains.iter().filter(|chain| chain.cluster != selected && is_newer(chain));
+    let newer: BTreeSet<_> = newer.filter_map(|chain| chain.cluster).collect();
+    ignored
+        .extend(newer.iter().map(|cluster| format!("the newer backups of the cluster {cluster}")));
+    // An unreadable backup may be this cluster's, but matters only if none of them is newer.
+    chains
+        .retain(|chain| chain.cluster == selected || (chain.cluster.is_none() && is_newer(chain)));
     Ok(chains)
 }
 

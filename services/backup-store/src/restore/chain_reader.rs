@@ -98,9 +98,14 @@ impl BackupReader<'_> {
         mut problem: BackupFailure,
         problems: &mut Vec<BackupFailure>,
     ) -> Result<(), BackupFailure> {
-        let (BackupFailure::Damaged(text) | BackupFailure::Inconclusive(text)) = &mut problem;
+        let (text, advice) = match &mut problem {
+            BackupFailure::Damaged(text) => (text, "To use an earlier state instead"),
+            BackupFailure::Inconclusive(text) => {
+                (text, "Check --identity. Only if that key is lost")
+            }
+        };
         if !self.selection.accepts_incomplete {
-            text.push_str(". To use an earlier state instead, pass --accept-incomplete");
+            *text = format!("{text}. {advice}, pass --accept-incomplete");
             return Err(problem);
         }
         if problems.iter().all(|known| known.to_string() != *text) {
@@ -121,7 +126,8 @@ impl BackupReader<'_> {
             return first;
         }
         let until = self.selection.until.map(|at| format!(" from before {}", format_time(at)));
-        let oldest = until.as_ref().and(oldest);
+        // A name has whole seconds, so round up to a time that `until` accepts.
+        let oldest = until.as_ref().and(oldest).map(|at| Time(at.0 + 1000));
         let oldest = oldest.map(|at| format!(": the oldest was made at {}", format_time(at)));
         let detail = until.unwrap_or_default() + &oldest.unwrap_or_default();
         BackupFailure::inconclusive(source, &format_args!("it has no full backup{detail}"))

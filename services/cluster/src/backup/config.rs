@@ -8,6 +8,14 @@ use std::time::Duration;
 use backup_store::Destination;
 use crypto::backup::Recipient;
 use pipeline::Error;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// How long a folder may take to list its files or to store an increment.
+const FOLDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A call to a network share that hangs cannot be cancelled, so this limits the threads it can take.
+static BLOCKING_CALLS: Semaphore = Semaphore::const_new(32);
 
 /// A node's configuration for scheduled backups.
 #[derive(Clone, Debug)]
@@ -30,15 +38,29 @@ impl BackupSchedule {
         crypto::sha256(String::from_iter(recipients).as_bytes())
     }
 
+    /// Like [`Self::run_blocking`], but stops waiting for a folder that hangs. The work may still
+    /// finish later. Requests to a bucket have their own timeouts.
+    pub(super) async fn run_with_timeout<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let limit = self.destination.as_folder().map_or(Duration::MAX, |_| FOLDER_TIMEOUT);
+        let timed_out =
+            |_| Error::Internal(format!("{}: no response within {limit:?}", self.destination));
+        timeout(limit, self.run_blocking(work)).await.map_err(timed_out)?
+    }
+
     /// Runs I/O on a blocking thread, so that a destination that hangs delays no other task. An
     /// error names the destination.
     pub(super) async fn run_blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
+        let permit = BLOCKING_CALLS.acquire().await;
         let schedule = Arc::clone(self);
         let (sender, result) = tokio::sync::oneshot::channel();
         let task: Box<dyn FnOnce() + Send> = Box::new(move || {
+            let _permit = permit;
             let done = panics::contain(|| work(&schedule));
             drop(sender.send(done.unwrap_or_else(|panicked| Err(io::Error::other(panicked)))));
         });

@@ -78,7 +78,13 @@ pub(super) fn select_chain_node(
     let candidates = statuses.iter().filter(|(_, status)| status.is_continuous);
     let best = candidates.min_by_key(|(node, status)| {
         let failed_at = status.start_failure.as_ref().map(|(at, _)| *at);
-        (failed_at, *node == leader, Some(*node) != newest_backup_by, *node)
+        (
+            failed_at,
+            status.failure.is_some(),
+            *node == leader,
+            Some(*node) != newest_backup_by,
+            *node,
+        )
     });
     best.map(|(node, _)| *node)
 }
@@ -227,7 +233,7 @@ mod tests {
             };
             (0..40).filter(&mut allows).collect::<Vec<_>>()
         };
-        assert_eq!(attempts(false), Vec::from_iter((0..40).step_by(2)));
+        assert_eq!(attempts(false), (0..40).step_by(2).collect::<Vec<_>>());
         assert_eq!(attempts(true), [0, 2, 6, 14, 30]);
     }
 }

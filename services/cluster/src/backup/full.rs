@@ -45,7 +45,7 @@ impl FullBackupWriter {
         let _running = self.service.begin()?;
         let started_at = Instant::now();
         // A snapshot is expensive, so first make sure that the destination responds.
-        self.schedule.run_blocking(|schedule| schedule.destination.list("", None)).await?;
+        self.schedule.run_with_timeout(|schedule| schedule.destination.list("", None)).await?;
         peer_client.catch_up(started_at + CATCH_UP_TIMEOUT).await?;
         // Increments can follow only a backup that contains their secret.
         let progress = handles.local.read(|view| view::backup_progress(view))?;
@@ -74,9 +74,11 @@ impl FullBackupWriter {
             }
             None => Ok(()),
         };
-        // The old chain has the newest changes until the new one has caught up.
-        let old_head = progress.and_then(|progress| progress.head).filter(|_| started.is_err());
-        let deleted = self.delete_expired(name, old_head.map(|head| head.base_index)).await;
+        // The old chain stays while it has changes that the new one lacks.
+        let current = handles.local.read(|view| view::backup_progress(view))?;
+        let heads = [progress, current].into_iter().filter_map(|progress| progress?.head);
+        let needed = heads.filter(|head| started.is_err() || head.index > name.index);
+        let deleted = self.delete_expired(name, needed.map(|head| head.base_index).collect()).await;
         Ok((backup, started.and(deleted)))
     }
 
@@ -121,8 +123,8 @@ impl FullBackupWriter {
         write(&name.to_string(), Box::new(|mut target| export.copy_to(&mut target).map(drop)))
     }
 
-    /// Applies the retention to a folder, but keeps the backup at the log index `needed`.
-    async fn delete_expired(&self, newest: BackupName, needed: Option<u64>) -> Result<(), Error> {
+    /// Applies the retention to a folder, but keeps the backups at the log indexes `needed`.
+    async fn delete_expired(&self, newest: BackupName, needed: Vec<u64>) -> Result<(), Error> {
         if self.schedule.destination.as_folder().is_none() {
             return Ok(());
         }
@@ -132,7 +134,7 @@ impl FullBackupWriter {
             let inventory = Inventory::read(&schedule.destination, &recorder)?;
             let retention = Retention { keep: schedule.keep, interval: schedule.interval };
             let mut expired = retention.expired(inventory.own().map(|own| own.name).collect(), now);
-            expired.retain(|name| Some(name.index) != needed && *name != newest);
+            expired.retain(|name| !needed.contains(&name.index) && *name != newest);
             inventory.delete(&schedule.destination, &expired, newest.index)
         };
         self.schedule.run_blocking(delete).await

@@ -13,21 +13,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use backup_store::{ChainName, Increment, base_hash, is_chain_stored};
-use model::{BackupProgress, ChainHead, ChainRecord, Change, Receipt, Records, view};
+use backup_store::{BackupName, ChainName, Increment, base_hash, is_chain_stored};
+use futures_util::future::join_all;
+use model::{BackupProgress, ChainHead, ChainRecord, Change, Member, Receipt, Records, view};
 use model_types::NodeId;
 use pipeline::{Error, Subscriber};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::config::BackupSchedule;
 use super::stream::BackupService;
 use crate::lock::lock;
 use crate::metrics::BACKUP_INCREMENTS;
-use crate::protocol::{ChainReport, WriterFailure};
+use crate::protocol::{ChainReport, ChainRpc, PeerRpc, WriterFailure};
 
 /// How long a new chain may take to replace the old one. It allows for an election.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// Shorter than the timeout of the request that asks for the lookup.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Writes this node's increments.
@@ -86,7 +89,7 @@ impl IncrementWriter {
 
     /// Asks for an increment that reaches `index`, even if nothing important has changed.
     pub(super) fn request_increment(&self, index: u64) {
-        let applied = self.service.handles.local.read(|view| view.index());
+        let applied = self.service.handles.replica.applied_index();
         self.requested_index.fetch_max(index.min(applied), Ordering::Relaxed);
         self.wake.0.notify_one();
     }
@@ -99,7 +102,7 @@ impl IncrementWriter {
 
     /// Keeps all changes from now on. Call this before taking the snapshot for a new chain.
     pub(super) fn hold_journal(&self) -> JournalHold<'_> {
-        let applied = self.service.handles.local.read(|view| view.index());
+        let applied = self.service.handles.replica.applied_index();
         self.held_from.store(applied, Ordering::SeqCst);
         JournalHold(&self.held_from)
     }
@@ -113,6 +116,9 @@ impl IncrementWriter {
         state_digest: &str,
     ) -> Result<(), Error> {
         let local = &self.service.handles.local;
+        if local.read(|view| view::backup_before_use(view))? {
+            self.check_others_see(name.base).await?;
+        }
         let record = ChainRecord {
             cluster: name.cluster,
             base_index: name.base.index,
@@ -127,7 +133,7 @@ impl IncrementWriter {
         let create = move |schedule: &BackupSchedule| {
             schedule.destination.create_subfolder(&name.to_string())
         };
-        self.schedule.run_blocking(create).await?;
+        self.schedule.run_with_timeout(create).await?;
         let base = ChainHead {
             base_index: record.base_index,
             index: record.base_index,
@@ -148,6 +154,52 @@ impl IncrementWriter {
         Ok(())
     }
 
+    /// Fails unless most of the writers that respond find the full backup in their destination. One
+    /// node with a missing mount or a wrong prefix would otherwise take the chain with it, and a
+    /// restore from the real destination would lack keys that were used.
+    async fn check_others_see(&self, base: BackupName) -> Result<(), Error> {
+        let BackupService { handles, peer_client, .. } = &self.service;
+        let request = PeerRpc::Chain(ChainRpc::SeesFile(base.to_string()));
+        let mut others = handles.local.read(|view| view::present_members(view))?;
+        others.retain(|member| member.node != handles.local.node_id());
+        let ask = |member: &Member| peer_client.rpc::<bool>(member.node, &request);
+        let responses = join_all(others.iter().map(ask)).await;
+        let seeing = 1 + responses.iter().filter(|response| **response == Ok(true)).count();
+        let lacking = others.iter().zip(&responses).filter(|(_, response)| **response == Ok(false));
+        let lacking: Vec<_> = lacking.map(|(member, _)| member.name.as_str()).collect();
+        if seeing > lacking.len() {
+            return Ok(());
+        }
+        Err(Error::Internal(format!(
+            "`backup_before_use` needs a shared destination, but {} cannot see {}",
+            lacking.join(" and "),
+            self.schedule.destination.locate(&base.to_string())
+        )))
+    }
+
+    /// Whether this node finds a file of this name at the top level of its destination. A destination
+    /// that is down counts as lacking it, so that an outage does not move the chain elsewhere.
+    pub(super) async fn sees_file(&self, name: &str) -> bool {
+        let stem = name.trim_end_matches(".age").to_owned();
+        let list = move |schedule: &BackupSchedule| schedule.destination.list("", Some(&stem));
+        let listing = timeout(LOOKUP_TIMEOUT, self.schedule.run_blocking(list)).await;
+        listing.into_iter().flatten().flatten().any(|entry| entry.path == name)
+    }
+
+    /// On the writer, stores the last changes before the node stops. The increment is not recorded,
+    /// because the cluster may have no quorum any more.
+    pub(super) async fn flush(&self) -> Result<(), Error> {
+        if let Some(CurrentChain { record, head, progress, .. }) = self.current()?
+            && head.writer == self.service.handles.local.node_id()
+            && progress.last_change > head.index
+            && record.recipients == self.recipients_hash
+            && self.is_stored(&record, head).await?
+        {
+            self.append(&record, head).await?;
+        }
+        Ok(())
+    }
+
     /// Whether this node's destination has the whole current chain.
     pub(super) async fn sees_current_chain(&self) -> Result<bool, Error> {
         match self.current()? {
@@ -160,7 +212,7 @@ impl IncrementWriter {
         let name = chain_name(chain)?;
         let check =
             move |schedule: &BackupSchedule| is_chain_stored(&schedule.destination, name, &head);
-        self.schedule.run_blocking(check).await
+        self.schedule.run_with_timeout(check).await
     }
 
     /// Stores everything that this node has applied since `head`, and returns the new head.
@@ -200,11 +252,12 @@ impl IncrementWriter {
             let file = increment.encrypt(&secret, recipients)?;
             let path = format!("{name}/{}", file.name);
             let fill: backup_store::Fill<'_> = Box::new(|target| target.write_all(&file.bytes));
-            let bytes = destination.write(&path, &writer.to_string(), fill)?;
+            // An attempt that timed out may still be writing, so each has its own temporary file.
+            let bytes = destination.write(&path, &file.name, fill)?;
             BACKUP_INCREMENTS.inc();
             Ok(ChainHead { hash: file.hash, bytes: head.bytes + bytes, ..next })
         };
-        self.schedule.run_blocking(store).await
+        self.schedule.run_with_timeout(store).await
     }
 
     async fn report_with_retries(&self, report: ChainReport) -> Result<(), Error> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use backup_store::BackupName;
 use model::{
-    BackupContents, BackupKind, BackupRecord, FORMAT_6, FORMAT_7, RecordBackup, RecordBackupChain,
+    BackupContents, BackupKind, BackupRecord, FORMAT_6, RecordBackup, RecordBackupChain,
     RecordBackupProgress, Reject, SuccessionCause, view,
 };
 use model_types::{ClusterId, Lineage, NodeId, Time};
@@ -161,9 +161,9 @@ impl BackupRecorder {
         let later = successions
             .iter()
             .find(|next| file.index <= next.index || file.at.0 / 1000 < next.at.0 / 1000);
-        // A restored cluster has recorded its own older backups by the time it has format 7. Any
+        // A restored cluster has recorded its own older backups by the time it has format 6. Any
         // other may be from a predecessor that is still running.
-        let is_own = successions.is_empty() || local.state_format()? < FORMAT_7;
+        let is_own = successions.is_empty() || local.state_format()? < FORMAT_6;
         Ok(later.map(|next| next.from).or(is_own.then_some(self.cluster()?)))
     }
 

@@ -10,7 +10,8 @@ use std::time::Duration;
 use model::{BeginContinuousBackup, FORMAT_7, IncrementSecret, view};
 use model_types::{NodeId, Time};
 use pipeline::Error;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::config::BackupSchedule;
 use super::due::{ChainBackoff, needs_new_chain, select_backup_node, select_chain_node};
@@ -18,10 +19,12 @@ use super::increments::{CurrentChain, IncrementWriter};
 use super::member::{BackupReason, MemberBackups};
 use super::stream::BackupService;
 use super::view::{BackupView, ContinuousView};
+use crate::cluster::until_stopped;
 use crate::metrics::BACKUP_NEWEST;
 use crate::peer::client::LEADER_RPC_TIMEOUT;
 use crate::protocol::{
-    BackupStatus, ChainRpc, ChainStatus, MemberRequest, MemberResponse, PeerRpc, encode_response,
+    BackupStatus, ChainRpc, ChainStatus, MemberRequest, MemberResponse, PeerRpc, VerifiedBackup,
+    encode_response,
 };
 use crate::status::poller::BROADCAST_TIMEOUT;
 
@@ -33,11 +36,13 @@ const CONTINUOUS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The destination counts as not shared if a chain does not appear in it within this time.
 const SHARING_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the last increment may delay a shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Schedules the cluster's backups, and runs this node's. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct ScheduledBackups {
-    service: BackupService,
+    service: Arc<BackupService>,
     /// Unset if this node has no backup schedule.
     member: Arc<OnceLock<Arc<MemberBackups>>>,
 }
@@ -51,16 +56,25 @@ struct ChainWatch {
 
 impl ScheduledBackups {
     pub(crate) fn new(service: BackupService) -> Self {
-        Self { service, member: Arc::default() }
+        Self { service: Arc::new(service), member: Arc::default() }
     }
 
     /// Sets the backup schedule. Call this once, before [`Self::run`].
     pub(crate) fn configure(&self, schedule: BackupSchedule) {
-        let _ = self.member.set(Arc::new(MemberBackups::new(self.service.clone(), schedule)));
+        let _ = self.member.set(Arc::new(MemberBackups::new((*self.service).clone(), schedule)));
     }
 
-    /// Runs the background tasks.
-    pub(crate) async fn run(self) {
+    /// Runs the background tasks until `stop` is set, and then stores the last changes.
+    pub(crate) async fn run(self, stop: watch::Receiver<bool>) {
+        until_stopped(&stop, self.clone().run_tasks()).await;
+        if let Some(writer) = self.increments()
+            && timeout(FLUSH_TIMEOUT, writer.flush()).await != Ok(Ok(()))
+        {
+            tracing::warn!("stopping before the last changes are in the backup");
+        }
+    }
+
+    async fn run_tasks(self) {
         let own = async {
             if let Some(member) = self.member.get() {
                 tokio::join!(Box::pin(member.run()), self.publish_newest());
@@ -101,6 +115,9 @@ impl ScheduledBackups {
         encode_response(match request {
             ChainRpc::Status => return encode_response(Ok(self.chain_status())),
             ChainRpc::SeesChain => return encode_response(self.sees_chain().await),
+            ChainRpc::SeesFile(name) => {
+                return encode_response(async { Ok(writer?.sees_file(&name).await) }.await);
+            }
             ChainRpc::Begin => self.begin(BackupReason::NewChain),
             ChainRpc::Report(report) => self.service.recorder.commit_chain(report).await,
             ChainRpc::HandOver => writer.map(|writer| writer.hand_over(from)),
@@ -113,7 +130,7 @@ impl ScheduledBackups {
     /// Checks that every node that can lead writes increments, and that all writers find the current
     /// chain in their destination. Otherwise a restore from one destination could lack keys.
     pub(crate) async fn check_shared_destination(&self, deadline: Instant) -> Result<(), Error> {
-        let BackupService { handles, peer_client, .. } = &self.service;
+        let BackupService { handles, peer_client, .. } = &*self.service;
         let deadline = deadline.min(Instant::now() + SHARING_TIMEOUT);
         let members = handles.local.read(|view| view::present_members(view))?;
         for member in members.iter().filter(|member| !member.is_arbiter()) {
@@ -141,6 +158,9 @@ impl ScheduledBackups {
                 }
             };
             if timeout_at(deadline, check).await != Ok(true) {
+                let failure = self.view().await.and_then(|view| view.continuous?.failure);
+                let problem =
+                    failure.map_or(problem, |cause| format!("the backup is failing: {cause}"));
                 let message = format!(
                     "`backup_before_use` needs a bucket or a shared folder as the backup destination \
                      of every voter. The check failed for {}: {problem}",
@@ -174,9 +194,9 @@ impl ScheduledBackups {
     }
 
     async fn trigger_if_due(&self, watch: &mut ChainWatch) -> Result<(), Error> {
-        let BackupService { handles, peer_client, .. } = &self.service;
+        let BackupService { handles, peer_client, .. } = &*self.service;
         let me = handles.local.node_id();
-        let statuses = self.statuses().await;
+        let mut statuses = self.statuses().await;
         let backups = BackupView::new(&statuses);
         if backups.running.is_some()
             || statuses.iter().all(|(_, status)| status.interval_ms.is_none())
@@ -192,6 +212,16 @@ impl ScheduledBackups {
             self.begin_continuous_backup().await?;
         }
         let continuous: Vec<_> = chains.iter().map(|(node, _)| *node).collect();
+        let current = handles.local.read(|view| CurrentChain::read(view))?;
+        // The chain's full backup counts for the schedule even while the node that wrote it is down.
+        if let Some(CurrentChain { record, .. }) = current.as_ref().filter(|_| !chains.is_empty()) {
+            let last = VerifiedBackup {
+                at: record.at,
+                index: record.base_index,
+                bytes: record.base_bytes,
+            };
+            statuses.push((me, BackupStatus { last: Some(last), ..BackupStatus::default() }));
+        }
         match select_backup_node(handles.local.now(), me, &statuses, &continuous) {
             Some(node) if node == me => return self.begin(BackupReason::Schedule),
             Some(node) => {
@@ -204,7 +234,7 @@ impl ScheduledBackups {
         let Some(node) = select_chain_node(me, backups.last.map(|(node, _)| node), &chains) else {
             return Ok(());
         };
-        if let Some(chain) = handles.local.read(|view| CurrentChain::read(view))? {
+        if let Some(chain) = current {
             if !needs_new_chain(&chain.head, chain.record.base_bytes, &chains) {
                 watch.interrupted_since = None;
                 return Ok(());
@@ -245,12 +275,12 @@ impl ScheduledBackups {
             let last = BackupView::new(&self.statuses().await).last;
             newest = last.map_or(newest, |(_, last)| newest.max(last.at));
             BACKUP_NEWEST.set(newest.0 / 1000);
-            sleep(Duration::from_mins(1)).await;
+            sleep(if newest == Time(0) { POLL_INTERVAL } else { Duration::from_mins(1) }).await;
         }
     }
 
     async fn statuses(&self) -> Vec<(NodeId, BackupStatus)> {
-        let BackupService { handles, peer_client, .. } = &self.service;
+        let BackupService { handles, peer_client, .. } = &*self.service;
         let replies =
             peer_client.broadcast(|| MemberRequest::BackupStatus, BROADCAST_TIMEOUT).await;
         let mut statuses = vec![(handles.local.node_id(), self.status())];
@@ -263,7 +293,7 @@ impl ScheduledBackups {
     }
 
     async fn chain_statuses(&self) -> Vec<(NodeId, ChainStatus)> {
-        let BackupService { handles, peer_client, .. } = &self.service;
+        let BackupService { handles, peer_client, .. } = &*self.service;
         let request = || PeerRpc::Chain(ChainRpc::Status);
         let mut statuses = peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
         statuses.push((handles.local.node_id(), self.chain_status()));

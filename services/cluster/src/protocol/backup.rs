@@ -39,6 +39,8 @@ pub(crate) enum ChainRpc {
     /// Asks the writer to extend the chain to this log index. The sender has only the later changes,
     /// so it could not take the chain over otherwise.
     RequestIncrement { index: u64 },
+    /// Asks whether the receiver finds this full backup in its destination.
+    SeesFile(String),
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -9,9 +9,11 @@ use backup_store::{
     BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
 };
 use crypto::backup::Identities;
+use crypto::kit::KitPrivateKey;
 use model::{BackupProgress, ChainHead, LifecycleStep, Records};
 
 use super::*;
+use crate::backup::BackupReason;
 
 /// Reads the backup settings that [`BackupCluster::configure`] wrote beside a node's directory.
 pub(super) fn schedule_of(node_directory: &Path) -> Option<BackupSchedule> {
@@ -180,6 +182,12 @@ async fn a_chain_has_each_change_and_stops_at_a_chosen_time() {
     }
     let third = test.create_key("third").await;
     assert_eq!(third.increments, second.increments + 1, "uses and progress start no increment");
+
+    // The writer is still pausing after its last increment.
+    test.cluster.create_key("last").await;
+    test.cluster.leader().stop.send_replace(true);
+    let is_stored = |_: &TestCluster| test.stored_keys("backups").len() == 4;
+    test.cluster.wait_until("a stopping node stores its last change", is_stored).await;
     test.cluster.stop().await;
 }
 
@@ -271,5 +279,47 @@ async fn an_outage_resumes_the_chain_and_a_loss_replaces_it() {
     let is_done = |cluster: &TestCluster| !cluster.leader().peer_handler.backups.status().running;
     test.cluster.wait_until("the retention has run", is_done).await;
     assert_eq!(test.chains("backups").len(), 2, "an extra backup deletes no recent one");
+    test.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_before_use_notices_a_wrong_folder_and_a_dropped_kit() {
+    let mut test = BackupCluster::start(&["shared"; 3]).await;
+    let kit = KitPrivateKey::generate().unwrap();
+    test.cluster.pin(&kit, "old").await.unwrap();
+    test.cluster.until_escrowed(&kit, 3).await;
+    let base_index = test.settle().await.base_index;
+    let patch = ClusterSettingsPatch { backup_before_use: Some(true), ..Default::default() };
+    let mut context = test.cluster.request_context(Action::UpdateSettings);
+    test.cluster.leader().settings.patch(&mut context, patch).await.unwrap();
+
+    let [.., stray] = test.cluster.leader_first();
+    test.configure(stray, "unmounted");
+    test.restart(stray).await;
+    test.settle().await;
+    let backups = &test.cluster.nodes[&stray.0].peer_handler.backups;
+    backups.begin(BackupReason::Schedule).unwrap();
+    test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
+    let (_, failure) = backups.status().failed.unwrap();
+    assert!(failure.contains("needs a shared destination"), "{failure}");
+    let head = test.create_key("a").await;
+    assert_eq!((head.base_index, head.is_recoverable), (base_index, true));
+    assert_eq!(test.stored_keys("shared"), ["a"]);
+
+    fs::rename(test.path("shared"), test.path("away")).unwrap();
+    let new_kit = KitPrivateKey::generate().unwrap();
+    test.cluster.pin(&new_kit, "new").await.unwrap();
+    test.cluster.until_escrowed(&new_kit, 3).await;
+    let drop_kit = UncheckedChange(model::DropKit { id: model_types::KitId(kit.id()) });
+    test.cluster
+        .leader()
+        .handles
+        .system
+        .commit(drop_kit, Instant::now() + TEST_TIMEOUT)
+        .await
+        .unwrap();
+    assert!(!test.progress().unwrap().head.unwrap().is_recoverable, "only the old kit opens it");
+    fs::rename(test.path("away"), test.path("shared")).unwrap();
+    assert!(test.settle().await.is_recoverable);
     test.cluster.stop().await;
 }

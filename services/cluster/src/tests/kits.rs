@@ -17,7 +17,7 @@ fn statement(cluster: &TestCluster, kit: &KitPrivateKey, name: &str) -> Vec<u8> 
 }
 
 impl TestCluster {
-    async fn pin(&self, kit: &KitPrivateKey, name: &str) -> Result<(), Error> {
+    pub(super) async fn pin(&self, kit: &KitPrivateKey, name: &str) -> Result<(), Error> {
         let bytes = statement(self, kit, name);
         let signature = self.operator.sign(crypto::sign::KIT, &bytes);
         self.leader()
@@ -29,7 +29,7 @@ impl TestCluster {
 
     /// Waits until the active KEK is wrapped to this recovery kit and the KEK rotation has
     /// finished.
-    async fn until_escrowed(&self, kit: &KitPrivateKey, voters: usize) {
+    pub(super) async fn until_escrowed(&self, kit: &KitPrivateKey, voters: usize) {
         let id = KitId(kit.id());
         self.wait_until("the active epoch is escrowed", |cluster| {
             cluster.is_steady(voters)

@@ -30,6 +30,8 @@ const TAKEOVER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader whose last write failed leaves the chain with a writer that responds.
 const TAKEOVER_DELAY: Duration = Duration::from_mins(10);
+/// A new chain that has no increment after this time has probably failed.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// What this node remembers about the current chain.
 #[derive(Default)]
@@ -41,6 +43,8 @@ struct ChainMemory {
     /// When this node last looked for the chain in its destination, and whether it was complete.
     checked: Option<(Instant, bool)>,
     failing_since: Option<Instant>,
+    /// When this node learned that a newer chain is being started.
+    replaced_since: Option<Instant>,
 }
 
 struct Task<'a> {
@@ -92,6 +96,17 @@ impl Task<'_> {
         let handles = &self.writer.service.handles;
         let current = handles.local.read(|view| {
             let current = CurrentChain::read(view)?;
+            // A new chain's first increment may end before the old chain does. This node can take
+            // the new chain over only if it still has the changes in between.
+            if let Some(chain) = &current
+                && view::backup_chains(view, Some(&chain.record), 1)?
+                    .iter()
+                    .any(|next| next.cluster == chain.record.cluster)
+                && self.chain.replaced_since.get_or_insert_with(Instant::now).elapsed()
+                    < REPLACEMENT_TIMEOUT
+            {
+                return Ok(current);
+            }
             let stored = current.as_ref().map_or(view.index(), |chain| chain.head.index);
             handles.replica.trim_journal(stored.min(self.writer.held_from.load(Ordering::SeqCst)));
             Ok::<_, Error>(current)

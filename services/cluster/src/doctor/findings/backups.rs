@@ -68,11 +68,14 @@ pub(super) fn lag(facts: &Facts) -> Option<Finding> {
     const ID: &str = "backup_behind";
     let chain = facts.continuous.as_ref()?;
     let writer = chain.writer.map_or("the nodes", |node| member_name(facts, node));
-    let advice = match (&chain.failure, chain.complete_at) {
+    let mut advice = match (&chain.failure, chain.complete_at) {
         (Some(cause), _) => format!("Remove the cause: {cause}."),
         (None, Some(_)) => format!("Check the logs of {writer}."),
         (None, None) => "Increments begin once a scheduled full backup is stored.".to_owned(),
     };
+    if facts.backup_before_use {
+        advice.push_str(" To use new keys meanwhile, turn `backup_before_use` off.");
+    }
     if chain.lag <= BACKUP_LAG_MAX {
         let message = format!("The continuous backup is failing. {advice}");
         return chain.failure.is_some().then(|| warning(ID, &message, STATUS));
