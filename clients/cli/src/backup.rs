@@ -75,7 +75,7 @@ pub struct Verify {
 pub struct StateSelection {
     /// Leave out the changes after this time, such as `2030-01-31T12:00:00Z` or `2h` (ago), and list
     /// the revocations among them
-    #[arg(long, value_name = "TIME", value_parser = crate::input::values::period_end)]
+    #[arg(long, value_name = "TIME", value_parser = crate::input::values::period_start)]
     pub until: Option<wire::Time>,
     /// The cluster whose backups to use, if the folder or bucket has those of several
     #[arg(long, value_name = "ID", value_parser = cluster_id)]

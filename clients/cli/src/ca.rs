@@ -124,8 +124,13 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Rollover { ca, ttl } => {
             let changed = client.roll_over_ca(&ca, &RollOverCa { ttl }).await?;
             if changed.parent.is_none() && !changed.external {
+                let when = if changed.backed_up == Some(false) {
+                    ", as soon as it is backed up"
+                } else {
+                    ""
+                };
                 notice(format!(
-                    "verifiers must now trust the new root too: `strongroom ca certificate {ca}`"
+                    "verifiers must now trust the new root too{when}: `strongroom ca certificate {ca}`"
                 ));
             }
             show_changed(&changed, global)

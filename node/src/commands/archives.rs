@@ -117,7 +117,7 @@ impl AuditArchives {
         self.outdated.first().map(|first| {
             format!(
                 "the audit archive is older than the restored state, so the audit log lacks records \
-                 from leaf {first} on. Those that were archived are in {UNVERIFIED_FILE} in the data directory"
+                 from leaf {first} up to the restore. Those that were archived are in {UNVERIFIED_FILE} in the data directory"
             )
         })
     }

@@ -32,11 +32,11 @@ pub(super) struct Coverage {
     pub(super) complete_at: wire::Time,
     /// The full backup that was chosen from a folder or a bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
-    full_backup: Option<String>,
+    pub(super) full_backup: Option<String>,
     pub(super) increments: usize,
     /// The gaps and damaged files that `--accept-incomplete` tolerated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    problems: Vec<String>,
+    pub(super) problems: Vec<String>,
     /// With `--until`, what the source's most recent state has revoked since.
     #[serde(skip_serializing_if = "Option::is_none")]
     omitted_revocations: Option<Vec<LaterRevocation>>,
@@ -93,7 +93,7 @@ pub(super) fn read(
     };
     let reader = BackupReader { identities, selection, scratch, progress: &TerminalProgress };
     let is_file = if is_bucket(source) {
-        source.extension().is_some_and(|extension| extension == "age")
+        source.extension().is_some_and(|extension| extension == "age" || extension == "increment")
     } else {
         !source.is_dir()
     };
@@ -117,7 +117,9 @@ pub(super) fn read(
         // Damage after the chosen time may be the very reason for `--until`, so it only warns.
         let problems = compare_with_newest(reader, &destination, &backup, &mut coverage)
             .unwrap_or_else(|failure| vec![failure.to_string()]);
-        let warn = |problem| format!("--until may omit revocations that are not listed: {problem}");
+        let warn = |problem| {
+            format!("--until may omit keys and revocations that are not listed: {problem}")
+        };
         coverage.other_warnings.extend(problems.iter().map(warn));
     }
     Ok((backup, coverage))
@@ -138,7 +140,8 @@ fn compare_with_newest(
     coverage.omitted_revocations = Some(omitted.into_iter().collect());
     let before = KeyCounts::count(&backup.records).map_err(unreadable)?;
     let after = KeyCounts::count(&newest.records).map_err(unreadable)?;
-    if newest.summary.index == backup.summary.index {
+    let problems = newest.chain.unwrap_or_default().problems;
+    if newest.summary.index == backup.summary.index && problems.is_empty() {
         coverage.other_warnings.push("--until omits nothing: this is the most recent state".into());
     } else if after.versions > before.versions {
         coverage.other_warnings.push(format!(
@@ -147,7 +150,7 @@ fn compare_with_newest(
             after.versions - before.versions
         ));
     }
-    Ok(newest.chain.unwrap_or_default().problems)
+    Ok(problems)
 }
 
 fn read_file(reader: &BackupReader<'_>, path: &Path) -> Result<LoadedBackup, BackupFailure> {

@@ -49,6 +49,11 @@ pub(crate) async fn run(options: Drill, global: &GlobalOptions) -> ExitCode {
 
 async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     // Report mistakes in the arguments before the long work.
+    if options.record && options.backup.state.accept_incomplete {
+        let message = "--record cannot be used with --accept-incomplete, because a damaged backup \
+                       would be recorded as a passed drill";
+        return Err(CliError::local(message));
+    }
     let client = options.record.then(|| global.client()).transpose()?;
     let kit = cli::kit::combine(&options.shares)?;
     print_stderr("[1/4] decrypting and verifying the backup");
@@ -82,6 +87,9 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
                 result.lineage_id = status.lineage_id;
                 result.cluster_id = status.cluster_id;
                 result.state_digest = hex::encode([0; 32]);
+            }
+            if let Some(note) = client.cluster().await.ok().and_then(|status| report.note(status)) {
+                print_stderr(note);
             }
             client.record_drill(&result).await
         };
@@ -170,6 +178,17 @@ fn check_stop(stop: &CancellationToken) -> Result<(), String> {
 impl DrillReport {
     fn is_backup_identified(&self) -> bool {
         !self.cluster_id.is_empty()
+    }
+
+    /// Points out that the cluster has stored more, in case the drill read an abandoned destination.
+    fn note(&self, status: wire::ClusterStatus) -> Option<String> {
+        let coverage = self.coverage.as_ref().filter(|coverage| coverage.full_backup.is_some())?;
+        let live = status.backups?.continuous?;
+        let stored_at = live.complete_at.filter(|at| *at > coverage.complete_at)?;
+        Some(format!(
+            "note: the drill covered the changes up to {}, but the cluster has stored those up to {stored_at} in {}",
+            coverage.complete_at, live.destination?
+        ))
     }
 
     fn facts(&self) -> Vec<(&'static str, String)> {

@@ -51,7 +51,7 @@ pub(super) fn escrowed_kek(
     }
     let others: Vec<_> = covering_kits(records)?.into_iter().map(|other| other.id).collect();
     let advice = if others.is_empty() {
-        "No kit opens this backup: use one that was taken after `recovery-kit create`".to_owned()
+        "No kit opens this backup: use one that was taken after `recovery-kit create`, or a folder with later increments".to_owned()
     } else {
         format!("Use the kit {}", others.join(" or "))
     };

@@ -89,8 +89,9 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     });
     let (backup, mut coverage, archives) = read.await.map_err(text)??;
     coverage.other_warnings.extend(archives.as_ref().and_then(AuditArchives::warning));
+    let verdict = if coverage.problems.is_empty() { "intact" } else { "INCOMPLETE" };
     print_stderr(format_args!(
-        "the backup is intact: cluster {} at index {}, {} records, complete up to {}",
+        "the backup is {verdict}: cluster {} at index {}, {} records, complete up to {}",
         backup.summary.cluster, backup.summary.index, backup.summary.records, coverage.complete_at
     ));
     let tombstones =

@@ -21,6 +21,18 @@ pub(super) struct Catalog {
     pub(super) ignored: Vec<String>,
 }
 
+/// Why no cluster can be selected. Each variant has the list of the clusters that were found.
+#[derive(Debug, thiserror::Error)]
+enum ClusterChoiceError {
+    #[error("it has no backup of the cluster {0}, only of these:{1}")]
+    Missing(ClusterId, String),
+    #[error(
+        "it has backups of several clusters, because every restore or rehearsal creates a new one. \
+         Choose the cluster that last served production with --cluster:{0}"
+    )]
+    Ambiguous(String),
+}
+
 impl Catalog {
     /// Lists the top level of a destination. The increments are not listed yet.
     pub(super) fn read(
@@ -49,7 +61,7 @@ impl Catalog {
         for chain in parallel::map(&others, |file| identify(destination, identities, file)) {
             match chain? {
                 Ok(chain) => chains.push(chain),
-                Err(reason) => ignored.push(reason),
+                Err(reason) => ignored.push(reason.to_string()),
             }
         }
         if chains.is_empty() {
@@ -110,7 +122,7 @@ fn identify(
     destination: &Destination,
     identities: &Identities,
     file: &Entry,
-) -> Result<Result<Chain, String>, BackupFailure> {
+) -> Result<Result<Chain, BackupFailure>, BackupFailure> {
     let path = destination.locate(&file.path);
     let unreadable = |error: io::Error| BackupFailure::inconclusive(&path, &error);
     let open = || destination.open(file).map_err(unreadable);
@@ -126,12 +138,12 @@ fn identify(
         Ok(mut reader) => match raft_store::backup::identify(&mut reader) {
             Ok((cluster, index)) => return Ok(Ok(chain(Some(cluster), index))),
             Err(error) => match BackupFailure::of_read(&path, &error) {
-                BackupFailure::Damaged(reason) => reason,
+                damage @ BackupFailure::Damaged(_) => damage,
                 failure @ BackupFailure::Inconclusive(_) => return Err(failure),
             },
         },
         Err(OpenError::Io(error)) => return Err(unreadable(error)),
-        Err(error) => format!("{path}: {error}"),
+        Err(error) => BackupFailure::of_open(&path, &error),
     };
     // An unreadable scheduled backup stays a candidate, so that it is never skipped silently.
     let label = cluster_label(&mut open()?).map_err(unreadable)?;
@@ -143,22 +155,15 @@ fn select_cluster(
     mut chains: Vec<Chain>,
     wanted: Option<ClusterId>,
     ignored: &mut Vec<String>,
-) -> Result<Vec<Chain>, String> {
+) -> Result<Vec<Chain>, ClusterChoiceError> {
     let clusters: BTreeSet<_> = chains.iter().filter_map(|chain| chain.cluster).collect();
     let selected = match wanted {
         Some(id) if clusters.contains(&id) || clusters.is_empty() => Some(id),
         None if clusters.len() <= 1 => clusters.first().copied(),
         Some(id) => {
-            let found = describe_clusters(&chains, &clusters);
-            return Err(format!("it has no backup of the cluster {id}, only of these:{found}"));
+            return Err(ClusterChoiceError::Missing(id, describe_clusters(&chains, &clusters)));
         }
-        None => {
-            return Err(format!(
-                "it has backups of several clusters, because every restore or rehearsal creates a new \
-                 one. Choose the cluster that last served production with --cluster:{}",
-                describe_clusters(&chains, &clusters)
-            ));
-        }
+        None => return Err(ClusterChoiceError::Ambiguous(describe_clusters(&chains, &clusters))),
     };
     let own = chains.iter().filter(|chain| chain.cluster == selected);
     let newest = own.filter_map(|chain| chain.name).max();

@@ -128,7 +128,8 @@ impl BackupReader<'_> {
         let until = self.selection.until.map(|at| format!(" from before {}", format_time(at)));
         // A name has whole seconds, so round up to a time that `until` accepts.
         let oldest = until.as_ref().and(oldest).map(|at| Time(at.0 + 1000));
-        let oldest = oldest.map(|at| format!(": the oldest was made at {}", format_time(at)));
+        let oldest =
+            oldest.map(|at| format!(": the earliest possible time is {}", format_time(at)));
         let detail = until.unwrap_or_default() + &oldest.unwrap_or_default();
         BackupFailure::inconclusive(source, &format_args!("it has no full backup{detail}"))
     }

@@ -18,6 +18,8 @@ const CHAIN_INCREMENTS_MAX: u64 = 10_000;
 const CHAIN_BYTES_MIN: u64 = 64 << 20;
 /// The shortest delay between two attempts to start a chain.
 const CHAIN_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Failed attempts double the delay only this often, so that a chain starts soon after an outage.
+const FAILURE_DOUBLINGS_MAX: u32 = 3;
 /// Each attempt builds a snapshot, so the delay grows by a second for this much state.
 const STATE_BYTES_PER_SECOND: u64 = 4 << 20;
 
@@ -89,8 +91,8 @@ pub(super) fn select_chain_node(
     best.map(|(node, _)| *node)
 }
 
-/// Paces the full backups outside the schedule. If they are stored but their chains never last, the
-/// delay doubles, so that they do not fill the destination.
+/// Paces the full backups outside the schedule. While their chains do not last, the delay doubles,
+/// so that they do not fill the destination.
 #[derive(Debug, Default)]
 pub(super) struct ChainBackoff {
     /// The earliest time for the next attempt, and the newest backup's index before the last one.
@@ -106,6 +108,7 @@ impl ChainBackoff {
             // No attempt was needed for a while, so the last chain has lasted.
             Some((next, _)) if now > next + Duration::from_mins(1) => self.doublings = 0,
             Some((_, before)) if newest_index > before => self.doublings += 1,
+            Some(_) if self.doublings < FAILURE_DOUBLINGS_MAX => self.doublings += 1,
             Some(_) | None => {}
         }
         let delay = CHAIN_RETRY_DELAY + Duration::from_secs(state_bytes / STATE_BYTES_PER_SECOND);
@@ -221,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn extra_backups_slow_down_only_while_they_are_stored() {
+    fn extra_backups_slow_down_most_while_they_are_stored() {
         let start = Instant::now();
         let attempts = |is_stored: bool| {
             let mut backoff = ChainBackoff::default();
@@ -231,9 +234,9 @@ mod tests {
                 newest += u64::from(is_allowed && is_stored);
                 is_allowed
             };
-            (0..40).filter(&mut allows).collect::<Vec<_>>()
+            (0..70).filter(&mut allows).collect::<Vec<_>>()
         };
-        assert_eq!(attempts(false), (0..40).step_by(2).collect::<Vec<_>>());
-        assert_eq!(attempts(true), [0, 2, 6, 14, 30]);
+        assert_eq!(attempts(false), [0, 2, 6, 14, 30, 46, 62]);
+        assert_eq!(attempts(true), [0, 2, 6, 14, 30, 62]);
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use backup_store::{BackupName, ChainName, Increment, base_hash, is_chain_stored};
 use futures_util::future::join_all;
-use model::{BackupProgress, ChainHead, ChainRecord, Change, Member, Receipt, Records, view};
+use model::{BackupProgress, ChainHead, ChainRecord, Change, Receipt, Records, view};
 use model_types::NodeId;
 use pipeline::{Error, Subscriber};
 use tokio::sync::Notify;
@@ -117,7 +117,7 @@ impl IncrementWriter {
     ) -> Result<(), Error> {
         let local = &self.service.handles.local;
         if local.read(|view| view::backup_before_use(view))? {
-            self.check_others_see(name.base).await?;
+            self.check_destination(name.base).await?;
         }
         let record = ChainRecord {
             cluster: name.cluster,
@@ -154,31 +154,38 @@ impl IncrementWriter {
         Ok(())
     }
 
-    /// Fails unless most of the writers that respond find the full backup in their destination. One
-    /// node with a missing mount or a wrong prefix would otherwise take the chain with it, and a
+    /// Fails if a new chain would move the backup to a destination that most voters do not see. One
+    /// node with a missing mount or a wrong prefix could otherwise take the chain with it, and a
     /// restore from the real destination would lack keys that were used.
-    async fn check_others_see(&self, base: BackupName) -> Result<(), Error> {
+    async fn check_destination(&self, base: BackupName) -> Result<(), Error> {
+        if let Some(current) = self.current()?
+            && self.sees_file(&chain_name(&current.record)?.base.to_string()).await
+        {
+            return Ok(());
+        }
         let BackupService { handles, peer_client, .. } = &self.service;
         let request = PeerRpc::Chain(ChainRpc::SeesFile(base.to_string()));
-        let mut others = handles.local.read(|view| view::present_members(view))?;
-        others.retain(|member| member.node != handles.local.node_id());
-        let ask = |member: &Member| peer_client.rpc::<bool>(member.node, &request);
-        let responses = join_all(others.iter().map(ask)).await;
-        let seeing = 1 + responses.iter().filter(|response| **response == Ok(true)).count();
-        let lacking = others.iter().zip(&responses).filter(|(_, response)| **response == Ok(false));
-        let lacking: Vec<_> = lacking.map(|(member, _)| member.name.as_str()).collect();
-        if seeing > lacking.len() {
+        let mut voters = handles.local.read(|view| view::present_members(view))?;
+        voters.retain(|member| member.has_vote() && !member.is_arbiter());
+        let others: Vec<_> =
+            voters.iter().filter(|voter| voter.node != handles.local.node_id()).collect();
+        let requests: Vec<_> =
+            others.iter().map(|voter| peer_client.rpc::<bool>(voter.node, &request)).collect();
+        let lacking =
+            join_all(requests).await.into_iter().zip(others).filter(|(sees, _)| *sees != Ok(true));
+        let lacking: Vec<_> = lacking.map(|(_, voter)| voter.name.as_str()).collect();
+        if lacking.len() * 2 < voters.len() {
             return Ok(());
         }
         Err(Error::Internal(format!(
-            "`backup_before_use` needs a shared destination, but {} cannot see {}",
-            lacking.join(" and "),
-            self.schedule.destination.locate(&base.to_string())
+            "`backup_before_use` needs a shared destination, so no chain starts in {} until most \
+             voters use it. These do not see it: {}",
+            self.schedule.destination,
+            lacking.join(", ")
         )))
     }
 
-    /// Whether this node finds a file of this name at the top level of its destination. A destination
-    /// that is down counts as lacking it, so that an outage does not move the chain elsewhere.
+    /// Whether this node finds this full backup in its destination. An error counts as `false`.
     pub(super) async fn sees_file(&self, name: &str) -> bool {
         let stem = name.trim_end_matches(".age").to_owned();
         let list = move |schedule: &BackupSchedule| schedule.destination.list("", Some(&stem));
@@ -244,6 +251,9 @@ impl IncrementWriter {
                 Increment { cluster: chain.cluster, previous: head.hash, writer, at, delta };
             Ok::<_, Error>((increment, secret, next))
         })?;
+        // An abandoned attempt may still be writing the same increment, so each has its own
+        // temporary file.
+        let attempt = hex::encode(handles.local.environment().random_id()?);
         let store = move |BackupSchedule { destination, recipients, .. }: &BackupSchedule| {
             if let Some(folder) = destination.as_folder() {
                 // In a folder, it costs little to notice at once that the full backup is gone.
@@ -252,8 +262,7 @@ impl IncrementWriter {
             let file = increment.encrypt(&secret, recipients)?;
             let path = format!("{name}/{}", file.name);
             let fill: backup_store::Fill<'_> = Box::new(|target| target.write_all(&file.bytes));
-            // An attempt that timed out may still be writing, so each has its own temporary file.
-            let bytes = destination.write(&path, &file.name, fill)?;
+            let bytes = destination.write(&path, &attempt, fill)?;
             BACKUP_INCREMENTS.inc();
             Ok(ChainHead { hash: file.hash, bytes: head.bytes + bytes, ..next })
         };

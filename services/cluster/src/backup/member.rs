@@ -4,7 +4,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use model_types::ClusterId;
 use pipeline::Error;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::config::BackupSchedule;
@@ -20,6 +22,8 @@ use crate::status::condition::WarningKind;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many backups of other clusters the status names.
 const FOREIGN_NAMES_MAX: usize = 5;
+/// The cluster in the record of a backup whose origin is unknown. It may contain any key.
+const UNKNOWN_CLUSTER: ClusterId = ClusterId([0; 16]);
 
 /// Why the leader asks for a full backup.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -34,6 +38,7 @@ pub(super) struct MemberBackups {
     writer: FullBackupWriter,
     status: Mutex<BackupStatus>,
     chain_status: Mutex<ChainStatus>,
+    backup_failed: Notify,
 }
 
 impl MemberBackups {
@@ -55,7 +60,12 @@ impl MemberBackups {
             .continuous
             .then(|| Arc::new(IncrementWriter::new(service.clone(), Arc::clone(&schedule))));
         let writer = FullBackupWriter { service, schedule, increments };
-        let member = Self { writer, status: status.into(), chain_status: chain_status.into() };
+        let member = Self {
+            writer,
+            status: status.into(),
+            chain_status: chain_status.into(),
+            backup_failed: Notify::new(),
+        };
         // The backups of an earlier release must be found before the state format changes.
         let destination = &member.writer.schedule.destination;
         if destination.as_folder().is_some()
@@ -89,16 +99,28 @@ impl MemberBackups {
         tokio::join!(self.watch_destination(), increments);
     }
 
-    /// Lists a bucket once. Polls a folder, so that a missing one raises a warning before the next
-    /// backup is due.
     async fn watch_destination(&self) {
-        let FullBackupWriter { service, schedule, .. } = &self.writer;
-        while schedule.destination.as_folder().is_none() {
-            match self.inventory().await {
-                Ok(inventory) => return self.adopt(&inventory),
-                Err(_) => sleep(POLL_INTERVAL).await,
-            }
+        match self.writer.schedule.destination.as_folder() {
+            Some(_) => self.watch_folder().await,
+            None => self.watch_bucket().await,
         }
+    }
+
+    /// Lists a bucket at startup and after a failed backup, because an upload that seemed to fail
+    /// may have stored keys that a destruction certificate must account for.
+    async fn watch_bucket(&self) {
+        loop {
+            if let Ok(inventory) = self.inventory().await {
+                self.adopt(&inventory);
+                self.backup_failed.notified().await;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Polls a folder, so that a missing one raises a warning before the next backup is due.
+    async fn watch_folder(&self) {
+        let FullBackupWriter { service, schedule, .. } = &self.writer;
         let mut known = None;
         loop {
             let listing =
@@ -127,13 +149,12 @@ impl MemberBackups {
         self.writer.schedule.run_blocking(read).await
     }
 
-    /// Records the backups from before this node started, and continues the schedule from them.
+    /// Records the backups that the destination already has, and continues the schedule from them.
     fn adopt(&self, inventory: &Inventory) {
         let recorder = &self.writer.service.recorder;
         for backup in &inventory.backups {
-            if let Some(cluster) = backup.cluster {
-                recorder.enqueue(recorder.describe_file(&backup.file, cluster));
-            }
+            let cluster = backup.cluster.unwrap_or(UNKNOWN_CLUSTER);
+            recorder.enqueue(recorder.describe_file(&backup.file, cluster));
         }
         let mut status = lock(&self.status);
         status.last = status.last.max(inventory.own().map(|backup| backup.file).max());
@@ -164,6 +185,7 @@ impl MemberBackups {
         let failure = outcome.err().map(|error| {
             tracing::error!(%error, ?reason, "a scheduled backup failed");
             BACKUP_FAILURES.inc();
+            self.backup_failed.notify_one();
             (self.writer.service.handles.local.now(), error.to_string())
         });
         lock(&self.chain_status).start_failure.clone_from(&failure);

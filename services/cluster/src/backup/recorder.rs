@@ -49,6 +49,9 @@ impl BackupRecorder {
     }
 
     pub(super) fn enqueue(&self, backup: BackupRecord) {
+        if self.handles.local.read(|view| view::knows_backup(view, &backup)).unwrap_or(false) {
+            return;
+        }
         let mut pending = lock(&self.pending);
         pending.push_back(backup);
         if pending.len() > PENDING_MAX {

@@ -175,7 +175,7 @@ async fn a_chain_has_each_change_and_stops_at_a_chosen_time() {
     let omitted = model::later_revocations(&earlier.records, &newest.records).unwrap();
     let omitted: Vec<_> = omitted.iter().map(|later| (&*later.subject, &*later.change)).collect();
     assert_eq!(omitted, [("key default/first", "disabled")]);
-    assert!(until(Time(1)).unwrap_err().to_string().contains("the oldest was made at"));
+    assert!(until(Time(1)).unwrap_err().to_string().contains("the earliest possible time is"));
 
     for _ in 0..3 {
         test.cluster.encrypt("second").await;
@@ -305,6 +305,17 @@ async fn backup_before_use_notices_a_wrong_folder_and_a_dropped_kit() {
     let head = test.create_key("a").await;
     assert_eq!((head.base_index, head.is_recoverable), (base_index, true));
     assert_eq!(test.stored_keys("shared"), ["a"]);
+
+    // With the third voter down, the stray node must not keep the leader from starting a chain.
+    let [leader, followers @ ..] = test.cluster.leader_first();
+    let absent = followers.into_iter().find(|node| *node != stray).unwrap();
+    let stopped = test.cluster.stop_node(absent).await;
+    let backups = &test.cluster.nodes[&leader.0].peer_handler.backups;
+    backups.begin(BackupReason::Schedule).unwrap();
+    test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
+    assert!(test.settle().await.base_index > base_index, "{:?}", backups.status());
+    test.cluster.restart_node(&stopped, "127.0.0.1:0").await;
+    test.settle().await;
 
     fs::rename(test.path("shared"), test.path("away")).unwrap();
     let new_kit = KitPrivateKey::generate().unwrap();

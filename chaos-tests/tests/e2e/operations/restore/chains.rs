@@ -81,6 +81,8 @@ async fn a_folder_restores_the_newest_keys_and_revocations() {
     {
         assert!(omitted.contains(subject), "{subject}: {omitted}");
     }
+    let drill = "backup drill backup --identity identity --share none --record --accept-incomplete";
+    assert!(run_cli(&cluster, drill, 1).contains("--record cannot be used"));
     let alone = verify(&cluster, &format!("backup/{}", text(&earlier["full_backup"])));
     assert_eq!((&alone["keys"], &earlier["keys"]), (&json!(0), &json!(2)));
 

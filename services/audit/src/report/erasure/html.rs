@@ -58,7 +58,7 @@ pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
     };
     sentences.push(format!("Known backups that still contain the key: {count}."));
     if !backups.is_empty() {
-        sentences.push("The certificate lists them. Delete every copy of each.".into());
+        sentences.push("The certificate lists them. Delete every copy of each, but only once a newer full backup is stored.".into());
     }
     sentences.push(format!("Recorded exports, and backups of this key alone: {exports}."));
     if !certificate.log_covers_key {
