@@ -39,6 +39,20 @@ pub(super) fn warnings(
          below 7, those days count even if the server is not running, and `doctor` does not list them"
             .to_owned()
     });
+    if view::backup_before_use(records)? {
+        all.push(
+            "`backup_before_use` stays on: new keys and rotations are unusable until this cluster has \
+             a backup destination that works"
+                .to_owned(),
+        );
+    }
+    if plan.cause != SuccessionCause::Restored && !view::is_released_through(records, u64::MAX)? {
+        all.push(
+            "key versions that were waiting for a backup are usable now, but may be in no backup: \
+             wait for this cluster's first backup before you readmit applications"
+                .to_owned(),
+        );
+    }
     let members = view::present_members(records)?;
     for member in members.iter().filter(|member| member.is_arbiter() || member.is_standby()) {
         if member.name != plan.member.name {

@@ -109,7 +109,9 @@ impl Doctor {
                 }),
                 backup_interval: intervals.min().map(Span),
                 backup_failure: backups.and_then(|backups| backups.failed.clone()),
-                continuous: backups.and_then(|backups| backups.continuous.clone()),
+                continuous: backups
+                    .and_then(|backups| backups.continuous.clone())
+                    .filter(|chain| chain.destination.is_some()),
                 foreign_backups: foreign.collect(),
                 backup_before_use: view::backup_before_use(authz)?,
                 drill: view::last_drill(authz)?,

@@ -71,10 +71,10 @@ telemetry::metrics! {
     /// The duration of scheduled backups, including the time to read them back.
     BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
     /// The age of the oldest change to keys or access that is not in a stored backup or increment; 0
-    /// if there is none. Only on nodes with continuous backup.
+    /// if there is none. Only with continuous backup or `backup_before_use`.
     BACKUP_LAG: Gauge = "strongroom_backup_lag_seconds";
     /// 1 if a registered recovery kit opens the newest state in the continuous backup, otherwise 0.
-    /// Only on nodes with continuous backup.
+    /// Only with continuous backup or `backup_before_use`.
     BACKUP_RECOVERABLE: Gauge = "strongroom_backup_recoverable";
     /// Increments that this node has stored.
     BACKUP_INCREMENTS: Counter = "strongroom_backup_increments_total";

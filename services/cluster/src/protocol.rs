@@ -15,7 +15,9 @@ mod node;
 mod rpc;
 
 pub use backup::VerifiedBackup;
-pub(crate) use backup::{BackupStatus, ChainReport, ChainRpc, ChainStatus, WriterFailure};
+pub(crate) use backup::{
+    BackupStatus, ChainBase, ChainReport, ChainRpc, ChainStatus, WriterFailure,
+};
 pub(crate) use challenge::Challenge;
 pub(crate) use delegation::{Delegation, SignedDelegation};
 pub use drain::DrainBlockers;

@@ -130,7 +130,10 @@ impl FullBackupWriter {
         }
         let recorder = Arc::clone(&self.service.recorder);
         let now = self.service.handles.local.now();
+        let node = self.service.handles.local.node_id();
         let delete = move |schedule: &BackupSchedule| {
+            // Releases before 0.5 used this temporary file, which a crash may have left behind.
+            schedule.destination.discard(&format!(".strongroom-{node}.tmp"))?;
             let inventory = Inventory::read(&schedule.destination, &recorder)?;
             let retention = Retention { keep: schedule.keep, interval: schedule.interval };
             let mut expired = retention.expired(inventory.own().map(|own| own.name).collect(), now);

@@ -9,13 +9,14 @@
 
 mod task;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use backup_store::{BackupName, ChainName, Increment, base_hash, is_chain_stored};
 use futures_util::future::join_all;
-use model::{BackupProgress, ChainHead, ChainRecord, Change, Receipt, Records, view};
+use model::{BackupProgress, ChainHead, ChainRecord, Change, Member, Receipt, Records, view};
 use model_types::NodeId;
 use pipeline::{Error, Subscriber};
 use tokio::sync::Notify;
@@ -25,7 +26,7 @@ use super::config::BackupSchedule;
 use super::stream::BackupService;
 use crate::lock::lock;
 use crate::metrics::BACKUP_INCREMENTS;
-use crate::protocol::{ChainReport, ChainRpc, PeerRpc, WriterFailure};
+use crate::protocol::{ChainBase, ChainReport, ChainRpc, PeerRpc, WriterFailure};
 
 /// How long a new chain may take to replace the old one. It allows for an election.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -154,39 +155,59 @@ impl IncrementWriter {
         Ok(())
     }
 
-    /// Fails if a new chain would move the backup to a destination that most voters do not see. One
-    /// node with a missing mount or a wrong prefix could otherwise take the chain with it, and a
-    /// restore from the real destination would lack keys that were used.
+    /// Fails if a new chain would move the backup to a destination or to recipients that most voters
+    /// do not have. One node with a missing mount or a wrong key could otherwise take the chain with
+    /// it, and a restore would lack keys that were used.
     async fn check_destination(&self, base: BackupName) -> Result<(), Error> {
-        if let Some(current) = self.current()?
-            && self.sees_file(&chain_name(&current.record)?.base.to_string()).await
-        {
-            return Ok(());
-        }
-        let BackupService { handles, peer_client, .. } = &self.service;
-        let request = PeerRpc::Chain(ChainRpc::SeesFile(base.to_string()));
-        let mut voters = handles.local.read(|view| view::present_members(view))?;
+        let local = &self.service.handles.local;
+        let mut voters = local.read(|view| view::present_members(view))?;
         voters.retain(|member| member.has_vote() && !member.is_arbiter());
-        let others: Vec<_> =
-            voters.iter().filter(|voter| voter.node != handles.local.node_id()).collect();
-        let requests: Vec<_> =
-            others.iter().map(|voter| peer_client.rpc::<bool>(voter.node, &request)).collect();
-        let lacking =
-            join_all(requests).await.into_iter().zip(others).filter(|(sees, _)| *sees != Ok(true));
-        let lacking: Vec<_> = lacking.map(|(_, voter)| voter.name.as_str()).collect();
-        if lacking.len() * 2 < voters.len() {
+        let new = ChainBase { file: base.to_string(), recipients: self.recipients_hash };
+        let with_new = self.voters_sharing(&voters, new).await;
+        if with_new.len() * 2 > voters.len() {
             return Ok(());
         }
+        // Voters that are down or broken must not block a chain that stays where the current one is.
+        if let Some(CurrentChain { record, .. }) = self.current()? {
+            let file = chain_name(&record)?.base.to_string();
+            let current = ChainBase { file, recipients: record.recipients };
+            if self.shares(&current).await
+                && self.voters_sharing(&voters, current).await.is_subset(&with_new)
+            {
+                return Ok(());
+            }
+        }
+        voters.retain(|voter| !with_new.contains(&voter.node));
+        let others: Vec<_> = voters.into_iter().map(|voter| voter.name).collect();
         Err(Error::Internal(format!(
             "`backup_before_use` needs a shared destination, so no chain starts in {} until most \
-             voters use it. These do not see it: {}",
+             voters use it with the same recipients. These do not: {}",
             self.schedule.destination,
-            lacking.join(", ")
+            others.join(", ")
         )))
     }
 
-    /// Whether this node finds this full backup in its destination. An error counts as `false`.
-    pub(super) async fn sees_file(&self, name: &str) -> bool {
+    /// Returns the voters that [share](Self::shares) a full backup, which this node is known to do.
+    async fn voters_sharing(&self, voters: &[Member], base: ChainBase) -> BTreeSet<NodeId> {
+        let BackupService { handles, peer_client, .. } = &self.service;
+        let request = &PeerRpc::Chain(ChainRpc::Shares(base));
+        let mut responses = Vec::new();
+        for &Member { node, .. } in voters {
+            responses.push(async move {
+                let is_own = node == handles.local.node_id();
+                (is_own || peer_client.rpc::<bool>(node, request).await == Ok(true)).then_some(node)
+            });
+        }
+        join_all(responses).await.into_iter().flatten().collect()
+    }
+
+    /// Whether this node has the same recipients, and finds the full backup in its destination. An
+    /// error counts as `false`.
+    pub(super) async fn shares(&self, base: &ChainBase) -> bool {
+        if base.recipients != self.recipients_hash {
+            return false;
+        }
+        let name = base.file.as_str();
         let stem = name.trim_end_matches(".age").to_owned();
         let list = move |schedule: &BackupSchedule| schedule.destination.list("", Some(&stem));
         let listing = timeout(LOOKUP_TIMEOUT, self.schedule.run_blocking(list)).await;
@@ -210,6 +231,9 @@ impl IncrementWriter {
     /// Whether this node's destination has the whole current chain.
     pub(super) async fn sees_current_chain(&self) -> Result<bool, Error> {
         match self.current()? {
+            Some(chain) if chain.record.recipients != self.recipients_hash => {
+                Err(Error::Internal("its recipients differ from those of the newest backup".into()))
+            }
             Some(chain) => self.is_stored(&chain.record, chain.head).await,
             None => Ok(false),
         }

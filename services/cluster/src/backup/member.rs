@@ -93,7 +93,7 @@ impl MemberBackups {
     pub(super) async fn run(&self) {
         let increments = async {
             if let Some(writer) = self.increments() {
-                tokio::join!(writer.run(), writer.publish_metrics());
+                writer.run().await;
             }
         };
         tokio::join!(self.watch_destination(), increments);

@@ -18,9 +18,9 @@ use super::due::{ChainBackoff, needs_new_chain, select_backup_node, select_chain
 use super::increments::{CurrentChain, IncrementWriter};
 use super::member::{BackupReason, MemberBackups};
 use super::stream::BackupService;
-use super::view::{BackupView, ContinuousView};
+use super::view::{BackupView, ContinuousView, lag};
 use crate::cluster::until_stopped;
-use crate::metrics::BACKUP_NEWEST;
+use crate::metrics::{BACKUP_LAG, BACKUP_NEWEST, BACKUP_RECOVERABLE};
 use crate::peer::client::LEADER_RPC_TIMEOUT;
 use crate::protocol::{
     BackupStatus, ChainRpc, ChainStatus, MemberRequest, MemberResponse, PeerRpc, VerifiedBackup,
@@ -80,21 +80,26 @@ impl ScheduledBackups {
                 tokio::join!(Box::pin(member.run()), self.publish_newest());
             }
         };
-        tokio::join!(Box::pin(self.coordinate()), own);
+        tokio::join!(Box::pin(self.coordinate()), own, self.publish_lag());
     }
 
     pub(crate) fn status(&self) -> BackupStatus {
         self.member.get().map(|member| member.status()).unwrap_or_default()
     }
 
-    /// Returns the cluster-wide backup status, or `None` if no node has a backup schedule.
+    /// Returns the cluster-wide backup status, or `None` if no backup is configured or required.
     pub(crate) async fn view(&self) -> Option<BackupView> {
         let (statuses, chains) = tokio::join!(self.statuses(), self.chain_statuses());
-        statuses.iter().find(|(_, status)| status.interval_ms.is_some())?;
+        let is_required = self.is_required();
+        if !is_required && statuses.iter().all(|(_, status)| status.interval_ms.is_none()) {
+            return None;
+        }
         let local = &self.service.handles.local;
         let progress = local.read(|view| view::backup_progress(view)).ok().flatten();
-        let continuous =
-            progress.and_then(|progress| ContinuousView::new(&progress, &chains, local.now()));
+        let is_configured =
+            progress.is_some() && chains.iter().any(|(_, status)| status.is_continuous);
+        let continuous = (is_configured || is_required)
+            .then(|| ContinuousView::new(&progress.unwrap_or_default(), &chains, local.now()));
         let foreign = chains.into_iter().filter(|(_, status)| status.foreign_count > 0);
         let foreign_backups = foreign
             .map(|(node, status)| (node, status.foreign_count, status.foreign_names))
@@ -115,8 +120,8 @@ impl ScheduledBackups {
         encode_response(match request {
             ChainRpc::Status => return encode_response(Ok(self.chain_status())),
             ChainRpc::SeesChain => return encode_response(self.sees_chain().await),
-            ChainRpc::SeesFile(name) => {
-                return encode_response(async { Ok(writer?.sees_file(&name).await) }.await);
+            ChainRpc::Shares(base) => {
+                return encode_response(async { Ok(writer?.shares(&base).await) }.await);
             }
             ChainRpc::Begin => self.begin(BackupReason::NewChain),
             ChainRpc::Report(report) => self.service.recorder.commit_chain(report).await,
@@ -265,6 +270,36 @@ impl ScheduledBackups {
         crypto::random(&mut secret.0).map_err(|error| Error::Internal(error.to_string()))?;
         let deadline = Instant::now() + LEADER_RPC_TIMEOUT;
         handles.system.commit(BeginContinuousBackup(secret), deadline).await
+    }
+
+    /// Runs apart from the writer, so that the lag keeps growing while a write hangs, and if
+    /// `backup_before_use` is on although no node writes increments.
+    async fn publish_lag(&self) {
+        let local = &self.service.handles.local;
+        let mut was_needed = false;
+        loop {
+            let progress = local.read(|view| view::backup_progress(view)).ok().flatten();
+            let is_needed =
+                (self.increments().is_some() && progress.is_some()) || self.is_required();
+            if is_needed {
+                let progress = progress.unwrap_or_default();
+                // A node that is cut off from the leader does not learn of stored increments.
+                let lag = local.leader().map_or(0, |_| lag(&progress, local.now()).0);
+                BACKUP_LAG.set(Duration::from_millis(lag).as_secs_f64());
+                BACKUP_RECOVERABLE.set(progress.head.is_some_and(|head| head.is_recoverable));
+            } else if was_needed {
+                // A gauge cannot be withdrawn, and its last value must not keep an alert firing.
+                BACKUP_LAG.set(0.0);
+                BACKUP_RECOVERABLE.set(true);
+            }
+            was_needed = is_needed;
+            sleep(if is_needed { CONTINUOUS_POLL_INTERVAL } else { POLL_INTERVAL }).await;
+        }
+    }
+
+    /// Whether new key material waits for the continuous backup.
+    fn is_required(&self) -> bool {
+        self.service.handles.local.read(|view| view::backup_before_use(view)).unwrap_or_default()
     }
 
     /// Publishes the time of the cluster's newest backup, because a site's monitoring may not see the

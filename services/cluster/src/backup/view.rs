@@ -13,7 +13,7 @@ pub struct BackupView {
     pub running: Option<NodeId>,
     /// The most recent failure, unless a backup has succeeded since.
     pub failed: Option<(NodeId, String)>,
-    /// `None` before state format 7, and if no responding node is configured to write increments.
+    /// `None` before state format 7, and if increments are neither configured nor required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<ContinuousView>,
     /// For each node whose folder has backups of a predecessor or successor of this cluster, their
@@ -34,7 +34,7 @@ pub struct ContinuousView {
     /// Whether a registered recovery kit opens the newest stored state.
     pub is_recoverable: bool,
     pub writer: Option<NodeId>,
-    /// The writer's folder or bucket.
+    /// The writer's folder or bucket, or `None` if no responding node can write increments.
     pub destination: Option<String>,
     pub is_bucket: bool,
     /// The number of increments in the current chain.
@@ -65,9 +65,9 @@ impl ContinuousView {
         progress: &BackupProgress,
         statuses: &[(NodeId, ChainStatus)],
         now: Time,
-    ) -> Option<Self> {
+    ) -> Self {
         let mut configured = statuses.iter().filter(|(_, status)| status.is_continuous);
-        let (_, any) = configured.clone().next()?;
+        let any = configured.clone().next();
         let start_failure =
             configured.clone().filter_map(|(_, status)| status.start_failure.as_ref());
         let start_failure = start_failure.max().filter(|(at, _)| Some(*at) > progress.complete_at);
@@ -78,20 +78,23 @@ impl ContinuousView {
             Some((head, (_, status))) => status
                 .failure_of(&head)
                 .map(|failure| start_failure.unwrap_or(failure.reason.clone())),
+            None if any.is_none() => Some(
+                "`backup_before_use` is on, but no node is configured to write increments".into(),
+            ),
             None => start_failure.or(head.map(|_| "the node that wrote increments is gone".into())),
         };
-        let status = writer.map_or(any, |(_, status)| status);
-        Some(Self {
+        let status = writer.or(any).map(|(_, status)| status);
+        Self {
             index: progress.through,
             complete_at: progress.complete_at,
             lag: lag(progress, now),
             is_recoverable: head.is_some_and(|head| head.is_recoverable),
             writer: head.map(|head| head.writer),
-            destination: status.destination.clone(),
-            is_bucket: status.is_bucket,
+            destination: status.and_then(|status| status.destination.clone()),
+            is_bucket: status.is_some_and(|status| status.is_bucket),
             increments: head.map_or(0, |head| head.increments),
             failure,
-        })
+        }
     }
 }
 

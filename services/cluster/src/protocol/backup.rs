@@ -39,8 +39,16 @@ pub(crate) enum ChainRpc {
     /// Asks the writer to extend the chain to this log index. The sender has only the later changes,
     /// so it could not take the chain over otherwise.
     RequestIncrement { index: u64 },
-    /// Asks whether the receiver finds this full backup in its destination.
-    SeesFile(String),
+    /// Asks whether the receiver has these recipients, and finds the file in its destination.
+    Shares(ChainBase),
+}
+
+/// The full backup that starts a chain.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct ChainBase {
+    pub(crate) file: String,
+    /// See [`ChainRecord::recipients`].
+    pub(crate) recipients: [u8; 32],
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -51,7 +51,7 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<()>>("rpc.chain.response");
     suite.message::<RpcResponse<super::ChainStatus>>("rpc.chain_status.response");
     suite.message::<RpcResponse<Option<bool>>>("rpc.sees_chain.response");
-    suite.message::<RpcResponse<bool>>("rpc.sees_file.response");
+    suite.message::<RpcResponse<bool>>("rpc.shares_chain.response");
 
     // Messages carry operator-signed documents as opaque bytes, so the message samples do not test
     // their encoding. Check two document types here; the golden files of the `model` crate check

@@ -8,7 +8,7 @@ use std::io::Read;
 use backup_store::{
     BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
 };
-use crypto::backup::Identities;
+use crypto::backup::{Identities, Recipient};
 use crypto::kit::KitPrivateKey;
 use model::{BackupProgress, ChainHead, LifecycleStep, Records};
 
@@ -65,8 +65,12 @@ impl BackupCluster {
     }
 
     fn configure(&self, node: NodeId, folder: &str) {
+        self.configure_for(node, folder, &self.identities.recipients()[0]);
+    }
+
+    fn configure_for(&self, node: NodeId, folder: &str, recipient: &Recipient) {
         fs::create_dir_all(self.path(folder)).unwrap();
-        let text = format!("{} {}", self.identities.recipients()[0], self.path(folder).display());
+        let text = format!("{recipient} {}", self.path(folder).display());
         fs::write(self.path(&format!("n{node}.backup")), text).unwrap();
     }
 
@@ -294,14 +298,23 @@ async fn backup_before_use_notices_a_wrong_folder_and_a_dropped_kit() {
     test.cluster.leader().settings.patch(&mut context, patch).await.unwrap();
 
     let [.., stray] = test.cluster.leader_first();
-    test.configure(stray, "unmounted");
-    test.restart(stray).await;
-    test.settle().await;
-    let backups = &test.cluster.nodes[&stray.0].peer_handler.backups;
-    backups.begin(BackupReason::Schedule).unwrap();
-    test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
-    let (_, failure) = backups.status().failed.unwrap();
-    assert!(failure.contains("needs a shared destination"), "{failure}");
+    let copied = std::process::Command::new("cp")
+        .arg("-r")
+        .args([test.path("shared"), test.path("copy")])
+        .status();
+    assert!(copied.unwrap().success());
+    let other = Identities::generate().recipients().remove(0);
+    let own = test.identities.recipients().remove(0);
+    for (folder, recipient) in [("copy", &own), ("shared", &other), ("unmounted", &own)] {
+        test.configure_for(stray, folder, recipient);
+        test.restart(stray).await;
+        test.settle().await;
+        let backups = &test.cluster.nodes[&stray.0].peer_handler.backups;
+        backups.begin(BackupReason::Schedule).unwrap();
+        test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
+        let (_, failure) = backups.status().failed.expect(folder);
+        assert!(failure.contains("needs a shared destination"), "{folder}: {failure}");
+    }
     let head = test.create_key("a").await;
     assert_eq!((head.base_index, head.is_recoverable), (base_index, true));
     assert_eq!(test.stored_keys("shared"), ["a"]);

@@ -8,11 +8,8 @@ use pipeline::Error;
 use tokio::time::{Instant, sleep};
 
 use super::{CurrentChain, IncrementWriter, changes_lost};
-use crate::backup::view::lag;
 use crate::lock::lock;
-use crate::metrics::{
-    BACKUP_CHAINS_LOST, BACKUP_INCREMENT_FAILURES, BACKUP_LAG, BACKUP_RECOVERABLE,
-};
+use crate::metrics::{BACKUP_CHAINS_LOST, BACKUP_INCREMENT_FAILURES};
 use crate::protocol::{ChainReport, ChainRpc, PeerRpc, WriterFailure};
 use crate::status::poller::BROADCAST_TIMEOUT;
 
@@ -73,20 +70,6 @@ impl IncrementWriter {
                 Ok(()) = leader.changed() => {}
                 () = sleep(POLL_INTERVAL) => {}
             }
-        }
-    }
-
-    /// Runs apart from [`Self::run`], so that the lag keeps growing while a write hangs.
-    pub(in crate::backup) async fn publish_metrics(&self) {
-        let local = &self.service.handles.local;
-        loop {
-            if let Ok(Some(progress)) = local.read(|view| view::backup_progress(view)) {
-                // A node that is cut off from the leader does not learn of stored increments.
-                let lag = local.leader().map_or(0, |_| lag(&progress, local.now()).0);
-                BACKUP_LAG.set(Duration::from_millis(lag).as_secs_f64());
-                BACKUP_RECOVERABLE.set(progress.head.is_some_and(|head| head.is_recoverable));
-            }
-            sleep(POLL_INTERVAL).await;
         }
     }
 }
