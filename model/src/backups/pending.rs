@@ -163,6 +163,22 @@ impl ApplyContext<'_> {
         Ok(true)
     }
 
+    /// If `minimum` takes the primary version out of use, promotes its pending successor at once, so
+    /// that the revocation need not wait for a backup. The successor is still unusable until then.
+    pub(crate) fn promote_for_minimum(
+        &mut self,
+        key: &mut Key,
+        minimum: Version,
+    ) -> Result<(), ApplyError> {
+        let pending = self.pending_key(key.id)?.filter(|_| minimum > key.primary);
+        for &version in pending.unwrap_or_default().promotions.range(minimum..).rev() {
+            if self.load_version(key, version)?.state.kind().allows(Operation::Protect) {
+                return self.promote(key, version);
+            }
+        }
+        Ok(())
+    }
+
     /// Keeps the key's pending versions from becoming primary when they are released.
     pub(crate) fn cancel_promotions(&mut self, id: KeyId) -> Result<(), ApplyError> {
         if let Some(mut pending) = self.pending_key(id)? {
@@ -230,6 +246,13 @@ impl ApplyContext<'_> {
         if !becomes_primary {
             return Ok(());
         }
+        self.promote(&mut key, version)?;
+        let key = self.save_key(key)?;
+        self.append_key_event(&key, version, "promote_version")
+    }
+
+    /// Makes a version primary whose promotion was deferred. The caller must save the key.
+    fn promote(&mut self, key: &mut Key, version: Version) -> Result<(), ApplyError> {
         let staging = Staging::Released { at: self.now, revision: self.revision };
         self.draft.put(at::staged(key.id, version), &staging);
         if version != key.primary.next() {
@@ -237,9 +260,8 @@ impl ApplyContext<'_> {
         }
         key.make_primary(version);
         // A version from a key backup brings its usage counts.
-        key.lifecycle.is_worn = self.reached_rotation_threshold(&key, version)?;
-        let key = self.save_key(key)?;
-        self.append_key_event(&key, version, "promote_version")
+        key.lifecycle.is_worn = self.reached_rotation_threshold(key, version)?;
+        Ok(())
     }
 
     fn pending_key(&self, id: KeyId) -> Result<Option<PendingKey>, StateReadError> {

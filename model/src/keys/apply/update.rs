@@ -69,6 +69,9 @@ impl ApplyContext<'_> {
         self.check_future("deactivate_at", changed)?;
         amend_dates(key, patch)?;
         amend_rotation(key, patch, self.now)?;
+        if let Some(minimum) = patch.decrypt_from.value().max(patch.protect_from.value()) {
+            self.promote_for_minimum(key, minimum)?;
+        }
         for (name, edit, field) in [
             ("decrypt_from", patch.decrypt_from, &mut key.lifecycle.decrypt_from),
             ("protect_from", patch.protect_from, &mut key.lifecycle.protect_from),

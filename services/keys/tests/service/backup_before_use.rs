@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use gateway::{ClusterSettingsPatch, FetchOptions, NewKey, SignItem, requests};
+use gateway::{ClusterSettingsPatch, FetchOptions, NewKey, SignItem, TransitConfig, requests};
 use model::view;
 use model_types::{Algorithm, Export, Namespace, Operation, Purpose, Version};
 use service_fixture::{Outcome, TestNode, first_page, key_name, name, new_key, wait_until};
@@ -125,6 +125,27 @@ fn a_late_rotation_leaves_the_other_versions_working() {
     assert_eq!(protect(&root, &rotated.key).unwrap().version, Version(2));
     assert_eq!(root.show_key("k").unwrap().backed_up, None);
     assert_eq!(published(), 2);
+}
+
+#[test]
+fn a_minimum_version_revokes_the_old_primary_without_a_backup() {
+    let node = TestNode::start();
+    let root = node.root();
+    let key = root.create_key(new_key("k")).unwrap().key;
+    let old = protect(&root, &key).unwrap();
+    node.require_backup_before_use();
+    root.rotate("k").unwrap();
+    let require = |version| {
+        let min_decryption_version = Some(Version(version));
+        let config = TransitConfig { min_decryption_version, ..TransitConfig::default() };
+        root.send(&requests::ConfigureTransitKey { name: key_name("k"), config })
+    };
+    require(3).assert_code("invalid_argument");
+    require(2).unwrap();
+    process(&root, &key, &old, false).unwrap().assert_code("wrong_state");
+    protect(&root, &key).assert_code("not_backed_up");
+    node.report_backup();
+    assert_eq!(protect(&root, &key).unwrap().version, Version(2));
 }
 
 #[test]

@@ -177,7 +177,10 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             check::rotation(authz, config.rotation_period.value(), &LifecyclePatch::default())?;
             let key = load_live_key(authz, name)?;
-            config.to_change(&key, export_limit(authz, &key)?)
+            // A rotation that waits for a backup has not changed the primary version yet.
+            let is_pending = view::key_awaits_backup(authz, key.id)?;
+            let latest = if is_pending { key.latest() } else { key.primary };
+            config.to_change(&key, latest, export_limit(authz, &key)?)
         };
         let (permit, change) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
         self.put_transit_key(request, permit, change).await
@@ -221,13 +224,17 @@ impl KeyService {
 }
 
 impl TransitConfig {
-    fn to_change(&self, key: &Key, export_limit: Export) -> Result<PutTransitKey, Error> {
+    fn to_change(
+        &self,
+        key: &Key,
+        latest: Version,
+        export_limit: Export,
+    ) -> Result<PutTransitKey, Error> {
         let decryption = self.min_decryption_version.unwrap_or(key.decrypt_from());
         let encryption = match self.min_encryption_version {
             Edit::Keep => key.lifecycle.protect_from,
             edit @ (Edit::Clear | Edit::Set(_)) => edit.value(),
         };
-        let latest = key.primary;
         let available = key.lifecycle.transit.min_available.unwrap_or(Version::FIRST);
         let problem = match encryption {
             _ if decryption > latest => {
