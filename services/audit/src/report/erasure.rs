@@ -172,8 +172,10 @@ impl AuditReader {
                 .collect(),
         };
         let backups = read_all(service, |view, after| view::backups(view, after, PAGE_SIZE))?;
+        let mut chains =
+            read_all(service, |view, after| view::backup_chains(view, after, PAGE_SIZE))?;
+        chains.extend(lifetime.unrecorded_chains(&backups, &chains));
         let backups = backups.into_iter().filter_map(|backup| lifetime.describe(backup));
-        let chains = read_all(service, |view, after| view::backup_chains(view, after, PAGE_SIZE))?;
         let nodes: Vec<_> =
             purges.iter().map(|(member, state)| NodePurge::new(member, state)).collect();
         let earlier = successions.iter().filter(|succession| succession.at >= key.created_at);

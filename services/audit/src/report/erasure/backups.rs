@@ -73,6 +73,36 @@ impl KeyLifetime {
         })
     }
 
+    /// Returns the chains that other clusters may have started without this one inheriting their
+    /// records. A full backup never contains the record of its own chain.
+    pub(super) fn unrecorded_chains(
+        &self,
+        backups: &[BackupRecord],
+        recorded: &[ChainRecord],
+    ) -> Vec<ChainRecord> {
+        let mut first_unrecorded = self.predecessors.clone();
+        // The chains of one cluster are in the order of their indexes.
+        first_unrecorded.extend(recorded.iter().map(|chain| (chain.cluster, chain.base_index + 1)));
+        let chain_of = |backup: &BackupRecord| {
+            let cluster = backup.cluster;
+            let is_unrecorded = backup.kind == BackupKind::Scheduled
+                && ![self.cluster, ClusterId([0; 16])].contains(&cluster)
+                && Some(&backup.index) >= first_unrecorded.get(&cluster);
+            let stem = backup.file.as_ref().filter(|_| is_unrecorded)?.strip_suffix(".age")?;
+            Some(ChainRecord {
+                cluster,
+                base_index: backup.index,
+                base_bytes: 0,
+                folder: format!("{stem}-{cluster}"),
+                recipients: [0; 32],
+                at: backup.at,
+                node_name: backup.node_name.clone(),
+                end: None,
+            })
+        };
+        backups.iter().filter_map(chain_of).collect()
+    }
+
     /// Returns the folders of increments that may contain the key. None is certain, because the
     /// state does not record which keys an increment has.
     pub(super) fn describe_chains(&self, chains: Vec<ChainRecord>) -> Vec<KnownBackup> {
@@ -163,6 +193,39 @@ mod tests {
             let folders: String = listed.into_iter().filter_map(|backup| backup.file).collect();
             assert_eq!(folders, expected, "{created_index:?} to {destroyed_index}");
         }
+    }
+
+    #[test]
+    fn the_increments_of_a_restored_or_later_backup_are_assumed() {
+        let [unknown, old, own, other] = [0, 1, 2, 3].map(|number| ClusterId([number; 16]));
+        let backups =
+            [(old, 30), (old, 40), (old, 50), (old, 60), (own, 70), (other, 5), (unknown, 80)];
+        let backups = backups.map(|(cluster, index)| BackupRecord {
+            id: [0; 16],
+            kind: BackupKind::Scheduled,
+            cluster,
+            index,
+            at: Time(0),
+            node: model_types::NodeId(1),
+            node_name: "n1".into(),
+            file: Some(format!("{index}.age")),
+            contents: None,
+        });
+        let lifetime = KeyLifetime {
+            created_at: Time(0),
+            created_index: Some(1),
+            destroyed_index: 90,
+            cluster: own,
+            predecessors: [(old, 50)].into(),
+        };
+        let indexes = |recorded: &[ChainRecord]| -> Vec<u64> {
+            let assumed = lifetime.unrecorded_chains(&backups, recorded);
+            assumed.iter().map(|chain| chain.base_index).collect()
+        };
+        assert_eq!(indexes(&[]), [50, 60, 5]);
+        let first = lifetime.unrecorded_chains(&backups, &[]).remove(0);
+        assert_eq!(first.folder, format!("50-{old}"));
+        assert_eq!(indexes(&[ChainRecord { base_index: 30, ..first }]), [40, 50, 60, 5]);
     }
 
     #[test]
