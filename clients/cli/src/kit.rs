@@ -6,6 +6,7 @@
 
 mod drill;
 mod shares;
+mod stored_backup;
 
 use std::fs::{self, File};
 use std::os::unix::fs::DirBuilderExt;
@@ -21,6 +22,7 @@ use serde::Serialize;
 use trust::KitStatement;
 use wire::{Bytes64, PinRecoveryKit, RecoveryKit, RecoveryKits};
 
+use self::stored_backup::{BackupState, wait_for_backup};
 use crate::consent::ReasonOption;
 use crate::display::output::{confirm, facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
@@ -133,6 +135,12 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             notice(format!(
                 "dropped the recovery kit {kit}; the KEK rotates to an epoch without it"
             ));
+            if wait_for_backup(&client).await != BackupState::Recoverable {
+                notice(
+                    "warning: the dropped kit may be the only one that opens your newest backup. Keep \
+                     its shares until `backup drill` passes with another kit",
+                );
+            }
             Ok(())
         }
         Command::Drill(Drill { backup: Some(_), .. }) => {
@@ -292,10 +300,17 @@ async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliEr
         let has_kek =
             status.recovery_kits.iter().any(|listed| listed.id == kit.id && listed.escrowed);
         if has_kek && status.kek.outgoing.iter().all(|epoch| epoch.versions == 0) {
-            notice(if status.backups.is_some_and(|backups| backups.continuous.is_some()) {
-                "the kit opens the continuous backup from now on, but no earlier state"
-            } else {
-                "take a new backup now, because the kit cannot open earlier ones"
+            notice(match wait_for_backup(client).await {
+                BackupState::Recoverable => {
+                    "the kit opens the continuous backup from now on, but no earlier state"
+                }
+                BackupState::Behind => {
+                    "warning: the continuous backup is behind, so the kit does not open it yet. Keep \
+                     the shares of your other kits until `backup drill` passes with this one"
+                }
+                BackupState::NotContinuous => {
+                    "take a new backup now, because the kit cannot open earlier ones"
+                }
             });
             return Ok(());
         }
