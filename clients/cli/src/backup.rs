@@ -85,7 +85,7 @@ pub struct StateSelection {
     pub accept_incomplete: bool,
 }
 
-fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+pub(crate) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
     ClusterId::parse(text.trim()).ok_or("a cluster id must have 32 hexadecimal digits")
 }
 

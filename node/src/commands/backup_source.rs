@@ -6,7 +6,9 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use backup_store::{BackupFailure, BackupReader, Destination, LoadedBackup, Progress, Selection};
+use backup_store::{
+    BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
+};
 use cli::backup::{StateSelection, Verify};
 use crypto::backup::{Identities, IdentityError};
 use model::LaterRevocation;
@@ -100,7 +102,8 @@ pub(super) fn read(
     if is_file {
         let backup = read_file(&reader, source)?;
         let complete_at = wire::Time(backup.complete_at.0);
-        return Ok((backup, Coverage { complete_at, ..Coverage::default() }));
+        let other_warnings = later_changes_warning(source, &backup).into_iter().collect();
+        return Ok((backup, Coverage { complete_at, other_warnings, ..Coverage::default() }));
     }
     let destination = destination(source).map_err(BackupFailure::Inconclusive)?;
     let backup = reader.read_destination(&destination)?;
@@ -113,6 +116,13 @@ pub(super) fn read(
         omitted_revocations: None,
         other_warnings: chain.ignored.iter().map(|reason| format!("ignored {reason}")).collect(),
     };
+    let has_secret =
+        model::view::increment_secret(&backup.records).is_ok_and(|secret| secret.is_some());
+    if has_secret && chain.increments == 0 && selection.until.is_none() {
+        let warning = "the cluster has used continuous backup, but this full backup has no increments \
+                       here: check that its subfolder was copied too";
+        coverage.other_warnings.push(warning.into());
+    }
     if selection.until.is_some() {
         // Damage after the chosen time may be the very reason for `--until`, so it only warns.
         let problems = compare_with_newest(reader, &destination, &backup, &mut coverage)
@@ -123,6 +133,22 @@ pub(super) fn read(
         coverage.other_warnings.extend(problems.iter().map(warn));
     }
     Ok((backup, coverage))
+}
+
+/// Warns if the folder or prefix of a single backup file has increments that continue it.
+fn later_changes_warning(file: &Path, backup: &LoadedBackup) -> Option<String> {
+    let parent = file.parent().filter(|_| file != Path::new("-"))?;
+    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+    let entries = destination(parent).ok()?.list("", None).ok()?;
+    let mut chains = entries.iter().filter_map(|entry| ChainName::parse(entry.name()));
+    chains
+        .any(|chain| chain.cluster == backup.cluster.id && chain.base.index >= backup.summary.index)
+        .then(|| {
+            format!(
+                "this file lacks the later keys and revocations that are stored beside it: name {} to include them",
+                parent.display()
+            )
+        })
 }
 
 /// Adds to `coverage` what `backup` lacks of the most recent state. Returns that state's problems.

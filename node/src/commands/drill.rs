@@ -3,6 +3,7 @@
 //! It restores a backup into a temporary node with a recovery kit, and unwraps every key version.
 //! Only `--record` contacts the cluster.
 
+mod staleness;
 mod temporary_node;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use self::staleness::LiveBackup;
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
 use super::backup_source::{Coverage, load};
@@ -49,19 +51,25 @@ pub(crate) async fn run(options: Drill, global: &GlobalOptions) -> ExitCode {
 
 async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     // Report mistakes in the arguments before the long work.
-    if options.record && options.backup.state.accept_incomplete {
-        let message = "--record cannot be used with --accept-incomplete, because a damaged backup \
-                       would be recorded as a passed drill";
+    let state = options.backup.state;
+    if options.record && (state.accept_incomplete || state.until.is_some()) {
+        let message = "--record cannot be used with --accept-incomplete or --until, because a \
+                       damaged backup could be recorded as a passed drill";
         return Err(CliError::local(message));
     }
     let client = options.record.then(|| global.client()).transpose()?;
     let kit = cli::kit::combine(&options.shares)?;
+    // Ask first, because the cluster goes on storing changes while the drill runs.
+    let live = match &client {
+        Some(client) => client.cluster().await.ok().and_then(LiveBackup::from_status),
+        None => None,
+    };
     print_stderr("[1/4] decrypting and verifying the backup");
     let loaded = tokio::task::block_in_place(|| load(&options.backup));
 
     // No file has had a name so far, so a signal could simply end the process.
     let stop = catch_signals().map_err(CliError::local)?;
-    let report = match loaded {
+    let mut report = match loaded {
         Ok((backup, coverage)) => {
             coverage.print_warnings();
             let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
@@ -77,6 +85,9 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
         },
         Err(BackupFailure::Inconclusive(cause)) => return Err(CliError::local(cause)),
     };
+    if let Some(live) = live.filter(|_| report.passed) {
+        report.compare_with(&live, &options.backup.file);
+    }
     let shown = global.show(&report, |report| facts(report.facts()));
     if let Some(client) = client {
         let record = async {
@@ -87,9 +98,6 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
                 result.lineage_id = status.lineage_id;
                 result.cluster_id = status.cluster_id;
                 result.state_digest = hex::encode([0; 32]);
-            }
-            if let Some(note) = client.cluster().await.ok().and_then(|status| report.note(status)) {
-                print_stderr(note);
             }
             client.record_drill(&result).await
         };
@@ -180,15 +188,19 @@ impl DrillReport {
         !self.cluster_id.is_empty()
     }
 
-    /// Points out that the cluster has stored more, in case the drill read an abandoned destination.
-    fn note(&self, status: wire::ClusterStatus) -> Option<String> {
-        let coverage = self.coverage.as_ref().filter(|coverage| coverage.full_backup.is_some())?;
-        let live = status.backups?.continuous?;
-        let stored_at = live.complete_at.filter(|at| *at > coverage.complete_at)?;
-        Some(format!(
-            "note: the drill covered the changes up to {}, but the cluster has stored those up to {stored_at} in {}",
-            coverage.complete_at, live.destination?
-        ))
+    /// Fails the drill if a restore from `source` would lose changes that the cluster has stored.
+    fn compare_with(&mut self, live: &LiveBackup, source: &Path) {
+        let Some(coverage) = &self.coverage else { return };
+        if coverage.full_backup.is_none() {
+            print_stderr(format_args!(
+                "note: a drill of one file does not test the increments: also drill {}",
+                live.destination
+            ));
+            return;
+        }
+        self.failure =
+            live.missing_from(source, &self.cluster_id, self.index, coverage.complete_at);
+        self.passed = self.failure.is_none();
     }
 
     fn facts(&self) -> Vec<(&'static str, String)> {

@@ -28,11 +28,13 @@ struct BackupDrillReport {
 }
 
 pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
-    let Command::Drill(Drill { shares, backup: Some(backup), identity: Some(identity) }) = command
+    let Command::Drill(Drill { shares, backup: Some(backup), identity: Some(identity), cluster }) =
+        command
     else {
         return CliError::local("there is no backup to drill with").report();
     };
-    let drilled = combine(&shares).and_then(|kit| drill_backup(&kit, &backup, &identity));
+    let state = StateSelection { cluster, ..StateSelection::default() };
+    let drilled = combine(&shares).and_then(|kit| drill_backup(&kit, &backup, &identity, state));
     let printed = drilled.and_then(|drilled| {
         global.show(&drilled, |drilled| {
             facts([
@@ -52,13 +54,15 @@ fn drill_backup(
     kit: &KitPrivateKey,
     file: &Path,
     identity: &Path,
+    state: StateSelection,
 ) -> Result<BackupDrillReport, CliError> {
     let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
     // A drill must work on a machine without a writable disk.
     let scratch = || Ok(memfd_create("backup", MemfdFlags::CLOEXEC)?.into());
     let identities = backup_source::identities(identity).map_err(CliError::local)?;
-    let read = backup_source::read(file, &identities, StateSelection::default(), &scratch);
-    let (LoadedBackup { records, summary, .. }, _) = read.map_err(CliError::local)?;
+    let read = backup_source::read(file, &identities, state, &scratch);
+    let (LoadedBackup { records, summary, .. }, coverage) = read.map_err(CliError::local)?;
+    coverage.print_warnings();
     let id = KitId(kit.id());
     let epochs = check_kit(&records, kit).map_err(to_error)?;
     let cluster_id = summary.cluster.to_string();

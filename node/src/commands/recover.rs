@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup_store::newest_stored_index;
 use cluster_service::{Roster, SlotIdentity};
 use hsm::{NodeKeys, Slot};
 use model::{KekEpoch, SuccessionCause, view};
@@ -33,6 +34,7 @@ use crate::slot;
 
 /// How long to wait for each former voter to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Recover {
@@ -79,6 +81,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             survivor.committed_index(),
             wire::Time(view::now(&survivor).map_err(text)?.0)
         ));
+        warn_of_newer_backup(&config, &survivor).await?;
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
         let member = recover.signers.sign_first_member(&config, keys, &survivor)?;
         let own_share = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
@@ -116,6 +119,30 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
         Ok::<_, String>(report)
     });
     Ok(report.await.map_err(text)??.print()?)
+}
+
+/// Warns if the continuous backup has changes that this node lacks, which a recovery would lose.
+async fn warn_of_newer_backup(config: &Config, survivor: &SurvivingReplica) -> Result<(), String> {
+    let cluster = view::cluster(survivor).map_err(text)?;
+    let Some((backup, cluster)) = config.backup.clone().zip(cluster) else { return Ok(()) };
+    let destination = backup.destination.open();
+    let name = destination.to_string();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    // The runtime would wait for a blocking task, and the destination may hang after a disaster.
+    let list = move || sender.send(newest_stored_index(&destination, cluster.id));
+    std::thread::Builder::new().name("list-backups".into()).spawn(list).map_err(text)?;
+    let listed = timeout(LISTING_TIMEOUT, receiver).await.ok().and_then(Result::ok);
+    match listed.unwrap_or_else(|| Err(std::io::ErrorKind::TimedOut.into())) {
+        Ok(Some(index)) if index > survivor.last_index() => print_stderr(format_args!(
+            "warning: the backup in {name} goes up to {index}, so it may have keys and revocations \
+             that this node lacks. To keep them, use `strongroom restore` instead"
+        )),
+        Ok(_) => {}
+        Err(error) => print_stderr(format_args!(
+            "warning: cannot check whether the backup in {name} is newer than this node: {error}"
+        )),
+    }
+    Ok(())
 }
 
 /// A voter of the old cluster, other than this node.

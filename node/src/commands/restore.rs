@@ -15,7 +15,7 @@ use hsm::{NodeKeys, Slot};
 use model::{KekEpoch, Records, SuccessionCause, view};
 use model_types::Epoch;
 use raft_store::backup::BackupSummary;
-use trust::MemberStatement;
+use trust::{KitStatement, MemberStatement};
 
 use super::archives::AuditArchives;
 use super::backup_source;
@@ -45,10 +45,10 @@ pub(crate) struct Restore {
     /// The private key that decrypts the backup (an age identity file)
     #[arg(long, value_name = "F")]
     identity: PathBuf,
-    /// A file with one secret share of a recovery kit; repeat for as many shares as the kit
-    /// requires. Not needed if this node's HSM has the KEK or belonged to a member of the old
-    /// cluster
-    #[arg(long = "kit-share", value_name = "F")]
+    /// The files with the secret shares of a recovery kit, as many as the kit requires;
+    /// repeatable. Not needed if this node's HSM has the KEK, is itself a kit, or belonged to a
+    /// member of the old cluster
+    #[arg(long = "kit-share", value_name = "F", num_args = 1..)]
     kit_shares: Vec<PathBuf>,
     /// The keys and credentials that were revoked since the backup, from `strongroom backup tombstones`
     #[arg(long, value_name = "F")]
@@ -166,7 +166,7 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {
 }
 
 /// Returns a KEK from the backup, wrapped so that this node's HSM can import it. If the HSM
-/// belonged to a member of the old cluster, the backup already has such a copy. Otherwise the KEK
+/// belonged to a member of the old cluster or is a recovery kit, the backup already has such a copy. Otherwise the KEK
 /// is decrypted with the recovery kit and wrapped for this HSM.
 fn find_share(
     records: &impl Records,
@@ -179,6 +179,13 @@ fn find_share(
         let own = statement.is_some_and(|decoded| decoded.enrolment == keys.enrolment_spki);
         if let Some(share) = epoch.shares.get(&member.node).filter(|_| own) {
             return Ok(Some(share.clone()));
+        }
+    }
+    let mut escrow = view::escrow(records, epoch.epoch).map_err(text)?;
+    for registered in view::kits(records).map_err(text)? {
+        let statement: KitStatement = trust::decode(&registered.statement).map_err(text)?;
+        if statement.public == keys.enrolment_spki && escrow.contains_key(&statement.id) {
+            return Ok(escrow.remove(&statement.id));
         }
     }
     let Some(kit) = kit else { return Ok(None) };

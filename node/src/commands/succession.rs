@@ -174,7 +174,8 @@ pub(crate) async fn import_keks(
             None if !has_kek => {
                 return Err(format!(
                     "keys are wrapped under epoch {number} of the KEK, but neither this slot nor \
-                     a supplied recovery kit has a share of it"
+                     a supplied recovery kit has a share of it. `backup verify` lists the kits that open \
+                     a backup, and `restore` takes their shares with --kit-share"
                 ));
             }
             Some(_) | None => {}
@@ -379,8 +380,8 @@ pub(crate) fn seed_replica(
             let first = missing.start;
             let last = missing.end - 1;
             print_stderr(format_args!(
-                "leaves {first} to {last} are not copied: they are missing, unverified or damaged, or do not \
-                 fit on the disk"
+                "the new audit log lacks the records {first} to {last}: they were not archived, cannot \
+                 be verified, or do not fit on the disk"
             ));
         }
     }

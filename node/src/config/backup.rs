@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use backup_store::Destination;
 use crypto::backup::Recipient;
 use outbound::{BucketConfig, Proxy};
 
@@ -30,6 +31,16 @@ pub(crate) enum BackupDestination {
     /// A directory, which must already exist.
     Folder(PathBuf),
     Bucket(Box<BucketConfig>),
+}
+
+impl BackupDestination {
+    /// Must be called inside a runtime, which then runs the requests to a bucket.
+    pub(crate) fn open(self) -> Destination {
+        match self {
+            Self::Folder(path) => Destination::folder(path),
+            Self::Bucket(bucket) => Destination::bucket(*bucket, tokio::runtime::Handle::current()),
+        }
+    }
 }
 
 pub(super) fn read<'a>(

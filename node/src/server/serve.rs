@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use api::RestProtocol;
-use backup_store::Destination;
 use cluster_service::{BackupSchedule, CertificateOptions, RejoinReason};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -23,7 +22,7 @@ use super::open::OptionalPorts;
 use super::{admin_requests, certificate, metrics_listener, plain_http, protocols, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
-use crate::config::{BackupConfig, BackupDestination};
+use crate::config::BackupConfig;
 
 /// How long a removed node keeps running before it exits, so that monitoring can see its status.
 const REMOVED_EXIT_DELAY: LongWait = LongWait::from_secs(10);
@@ -158,12 +157,7 @@ fn options(node: &NodeContext, old_data: Vec<std::path::PathBuf>) -> cluster_ser
         .then(|| CertificateOptions { current_pem: certificate::load_saved(node) });
     let schedule = node.config.backup.clone().map(|backup| {
         let BackupConfig { interval, destination, keep, recipients, audit, continuous } = backup;
-        let destination = match destination {
-            BackupDestination::Folder(path) => Destination::folder(path),
-            BackupDestination::Bucket(bucket) => {
-                Destination::bucket(*bucket, tokio::runtime::Handle::current())
-            }
-        };
+        let destination = destination.open();
         BackupSchedule { interval, destination, keep, recipients, audit, continuous }
     });
     cluster_service::TaskOptions {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use model::ChainHead;
+use model_types::ClusterId;
 
 use crate::destination::Destination;
 use crate::names::{ChainName, IncrementName, ShortHash, shorten};
@@ -43,6 +44,25 @@ impl Linked {
     fn predecessor(&self, name: &IncrementName) -> Option<IncrementName> {
         self.0.get(&(name.after, name.previous)).copied()
     }
+}
+
+/// Returns the highest log index that the names of a cluster's chains claim to reach.
+pub fn newest_stored_index(
+    destination: &Destination,
+    cluster: ClusterId,
+) -> io::Result<Option<u64>> {
+    let entries = destination.list("", None)?;
+    let chains = entries.iter().filter_map(|entry| ChainName::parse(entry.name()));
+    let mut chains: Vec<_> = chains.filter(|chain| chain.cluster == cluster).collect();
+    chains.sort_by_key(|chain| chain.base.index);
+    let mut newest = chains.last().map(|chain| chain.base.index);
+    // The old chain goes on until the new one has caught up.
+    for chain in chains.iter().rev().take(2) {
+        let files = destination.list(&chain.to_string(), None)?;
+        let names = files.iter().filter_map(|entry| IncrementName::parse(entry.name()));
+        newest = newest.max(names.map(|name| name.index).max());
+    }
+    Ok(newest)
 }
 
 /// Whether the destination has a chain's full backup, and every increment up to `head`.

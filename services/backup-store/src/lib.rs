@@ -18,7 +18,7 @@ mod names;
 mod restore;
 mod retention;
 
-pub use chain::is_chain_stored;
+pub use chain::{is_chain_stored, newest_stored_index};
 pub use destination::{Destination, Entry, Fill};
 pub use increment::{EncryptedIncrement, Increment, base_hash};
 pub use names::{BackupName, ChainName};

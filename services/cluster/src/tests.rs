@@ -174,7 +174,7 @@ impl TestCluster {
     async fn stop_node(&mut self, node: NodeId) -> RestartInfo {
         let node = self.nodes.remove(&node.0).unwrap();
         let stopped = node.restart_info();
-        node.stop().await;
+        Box::pin(node.stop()).await;
         stopped
     }
 

@@ -20,12 +20,15 @@ pub struct Drill {
     /// requires
     #[arg(long = "share", value_name = "FILE", value_hint = ValueHint::FilePath, required = true)]
     pub shares: Vec<PathBuf>,
-    /// Test with this backup in place of the cluster
+    /// Test with this backup file, folder or bucket in place of the cluster
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "identity")]
     pub backup: Option<PathBuf>,
     /// A file with the private key that opens the backup
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "backup")]
     pub identity: Option<PathBuf>,
+    /// The cluster whose backups to use, if the folder or bucket has those of several
+    #[arg(long, value_name = "ID", value_parser = crate::backup::cluster_id, requires = "backup")]
+    pub cluster: Option<model_types::ClusterId>,
 }
 
 #[derive(Serialize)]

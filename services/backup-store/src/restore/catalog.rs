@@ -19,6 +19,10 @@ pub(super) struct Catalog {
     pub(super) chains: Vec<Chain>,
     /// See [`super::ChainSummary::ignored`].
     pub(super) ignored: Vec<String>,
+    /// One line about each other cluster that has backups in the destination.
+    pub(super) other_clusters: String,
+    /// The increments that are not in the folder of a chain, each with the time of its last change.
+    pub(super) misplaced: Vec<(Time, String)>,
 }
 
 /// Why no cluster can be selected. Each variant has the list of the clusters that were found.
@@ -28,7 +32,7 @@ enum ClusterChoiceError {
     Missing(ClusterId, String),
     #[error(
         "it has backups of several clusters, because every restore or rehearsal creates a new one. \
-         Choose the cluster that last served production with --cluster:{0}"
+         With --cluster, choose the cluster that served production last, or at the time of --until:{0}"
     )]
     Ambiguous(String),
 }
@@ -69,9 +73,13 @@ impl Catalog {
             let cause = "it has no backup: name the folder or prefix that directly holds `strongroom-*.age`";
             return Err(unusable(&format_args!("{cause}{}", reasons.concat())));
         }
+        let others = chains.iter().filter_map(|chain| chain.cluster);
+        let others = others.filter(|other| cluster.is_some_and(|id| id != *other)).collect();
+        let other_clusters = describe_clusters(&chains, &others);
         let chains =
             select_cluster(chains, cluster, &mut ignored).map_err(|cause| unusable(&cause))?;
-        Ok(Self { chains, ignored })
+        let misplaced = misplaced_increments(destination, &entries);
+        Ok(Self { chains, ignored, other_clusters, misplaced })
     }
 
     /// Lists the increments of each chain that may go beyond the log index `floor`. A bucket can
@@ -115,6 +123,20 @@ impl Catalog {
         }
         Ok(misnamed)
     }
+}
+
+/// Finds the increments that a copy has moved to the top level, or into a renamed folder.
+fn misplaced_increments(destination: &Destination, top_level: &[Entry]) -> Vec<(Time, String)> {
+    let renamed = top_level.iter().filter(|entry| {
+        entry.name().to_lowercase().contains("strongroom-")
+            && !entry.path.ends_with(BACKUP_EXTENSION)
+            && ChainName::parse(entry.name()).is_none()
+    });
+    // Listing fails if the entry is a file.
+    let nested: Vec<_> =
+        renamed.flat_map(|entry| destination.list(&entry.path, None).unwrap_or_default()).collect();
+    let describe = |file: &Entry| Some((IncrementName::parse(file.name())?.at, file.path.clone()));
+    top_level.iter().chain(&nested).filter_map(describe).collect()
 }
 
 /// Describes a full backup that has no increments. The inner error says why the file is ignored.

@@ -70,7 +70,9 @@ impl BackupReader<'_> {
             for gap in planner.gaps(&catalog.chains, plan.as_ref().map_or(0, Plan::index)) {
                 self.tolerate(BackupFailure::damaged(source, &gap), &mut problems)?;
             }
-            let Some(plan) = plan else { return Err(self.no_state(source, problems, oldest)) };
+            let Some(plan) = plan else {
+                return Err(self.no_state(source, problems, oldest, &catalog.other_clusters));
+            };
             match self.follow(source, &plan, &mut partial) {
                 Ok(()) => break,
                 Err(Obstacle::TooRecent(path)) => planner.rejected.insert(path),
@@ -83,6 +85,13 @@ impl BackupReader<'_> {
         }
         let PartialChain { base, backup, applied, .. } = partial.expect("a plan was followed");
         let loaded = LoadedBackup::new(&source.to_string(), backup.records, backup.summary)?;
+        let mut misplaced = catalog.misplaced.iter();
+        if let Some((_, path)) = misplaced.find(|(at, _)| loaded.complete_at < *at && *at <= until)
+        {
+            let cause = "this increment has later changes, but is misplaced: it must be in a folder \
+                         that is named like its full backup, with `-` and the cluster's id in place of `.age`";
+            self.tolerate(BackupFailure::damaged(&source.locate(path), &cause), &mut problems)?;
+        }
         let chain = ChainSummary {
             full_backup: base.path,
             increments: applied.len(),
@@ -119,6 +128,7 @@ impl BackupReader<'_> {
         source: &Destination,
         problems: Vec<BackupFailure>,
         oldest: Option<Time>,
+        other_clusters: &str,
     ) -> BackupFailure {
         if let Some(mut first) = problems.into_iter().next() {
             let (BackupFailure::Damaged(text) | BackupFailure::Inconclusive(text)) = &mut first;
@@ -130,7 +140,11 @@ impl BackupReader<'_> {
         let oldest = until.as_ref().and(oldest).map(|at| Time(at.0 + 1000));
         let oldest =
             oldest.map(|at| format!(": the earliest possible time is {}", format_time(at)));
-        let detail = until.unwrap_or_default() + &oldest.unwrap_or_default();
+        let mut detail = until.unwrap_or_default() + &oldest.unwrap_or_default();
+        if !other_clusters.is_empty() {
+            detail += ". It also has backups of these clusters, which --cluster can choose:";
+            detail += other_clusters;
+        }
         BackupFailure::inconclusive(source, &format_args!("it has no full backup{detail}"))
     }
 

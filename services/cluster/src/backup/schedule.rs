@@ -7,7 +7,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::{BeginContinuousBackup, FORMAT_7, IncrementSecret, view};
+use model::{BackupProgress, BeginContinuousBackup, FORMAT_7, IncrementSecret, view};
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use tokio::sync::watch;
@@ -240,7 +240,12 @@ impl ScheduledBackups {
             return Ok(());
         };
         if let Some(chain) = current {
-            if !needs_new_chain(&chain.head, chain.record.base_bytes, &chains) {
+            let drill = handles.local.read(|view| view::last_drill(view))?;
+            // A node cannot decrypt its chain, so only a drill can find a damaged file in it.
+            let has_failed_drill =
+                drill.is_some_and(|drill| !drill.result.has_passed() && drill.at > chain.record.at);
+            if !has_failed_drill && !needs_new_chain(&chain.head, chain.record.base_bytes, &chains)
+            {
                 watch.interrupted_since = None;
                 return Ok(());
             }
@@ -277,12 +282,20 @@ impl ScheduledBackups {
     async fn publish_lag(&self) {
         let local = &self.service.handles.local;
         let mut was_needed = false;
+        let mut pending_since = None;
         loop {
             let progress = local.read(|view| view::backup_progress(view)).ok().flatten();
             let is_needed =
                 (self.increments().is_some() && progress.is_some()) || self.is_required();
             if is_needed {
-                let progress = progress.unwrap_or_default();
+                // The state records no lag until some node has begun the continuous backup.
+                let released = local.read(|view| view::is_released_through(view, u64::MAX));
+                let is_pending = released.is_ok_and(|is_released| !is_released);
+                pending_since = pending_since.or(Some(local.now())).filter(|_| is_pending);
+                let progress = progress.unwrap_or(BackupProgress {
+                    behind_since: pending_since,
+                    ..BackupProgress::default()
+                });
                 // A node that is cut off from the leader does not learn of stored increments.
                 let lag = local.leader().map_or(0, |_| lag(&progress, local.now()).0);
                 BACKUP_LAG.set(Duration::from_millis(lag).as_secs_f64());

@@ -181,6 +181,26 @@ async fn a_chain_has_each_change_and_stops_at_a_chosen_time() {
     assert_eq!(omitted, [("key default/first", "disabled")]);
     assert!(until(Time(1)).unwrap_err().to_string().contains("the earliest possible time is"));
 
+    let destination = Destination::folder(test.path("backups"));
+    let stored = backup_store::newest_stored_index(&destination, newest.cluster.id).unwrap();
+    assert_eq!(stored, Some(second.index));
+
+    // A copy may rename the folder of the increments, or leave it out of their paths.
+    let chain = test.chains("backups").pop().unwrap();
+    for (copy, subfolder) in
+        [("renamed", format!("{} (1)", file_name(&chain))), ("flat", String::new())]
+    {
+        let target = test.path(copy).join(subfolder);
+        fs::create_dir_all(&target).unwrap();
+        let base = &newest.chain.as_ref().unwrap().full_backup;
+        fs::copy(test.path("backups").join(base), test.path(copy).join(base)).unwrap();
+        for file in list(&chain) {
+            fs::copy(&file, target.join(file_name(&file))).unwrap();
+        }
+        let error = test.read(copy, Selection::default()).unwrap_err().to_string();
+        assert!(error.contains("is misplaced"), "{error}");
+    }
+
     for _ in 0..3 {
         test.cluster.encrypt("second").await;
     }

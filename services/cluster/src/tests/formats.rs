@@ -155,7 +155,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
 
     let load = cluster.load(&[2, 3]);
     load.wait_for_more(10).await;
-    cluster.restart(1, model::FORMAT).await;
+    Box::pin(cluster.restart(1, model::FORMAT)).await;
     cluster
         .wait_until("all nodes use the newer format", |cluster| {
             [1, 2, 3].iter().all(|node| cluster.format(*node) == model::FORMAT)

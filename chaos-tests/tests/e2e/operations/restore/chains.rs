@@ -85,6 +85,8 @@ async fn a_folder_restores_the_newest_keys_and_revocations() {
     assert!(run_cli(&cluster, drill, 1).contains("--record cannot be used"));
     let alone = verify(&cluster, &format!("backup/{}", text(&earlier["full_backup"])));
     assert_eq!((&alone["keys"], &earlier["keys"]), (&json!(0), &json!(2)));
+    let line = format!("backup verify backup/{} -i identity", text(&earlier["full_backup"]));
+    assert!(run_cli(&cluster, &line, 0).contains("stored beside it: name backup to include"));
 
     let printed = restore(&mut cluster, "--suspend-credentials").await;
     assert!(printed.contains("complete up to") && !printed.contains("--tombstones"), "{printed}");
@@ -124,7 +126,82 @@ async fn retention_leaves_the_backups_of_other_clusters() {
         let printed = run_cli(&cluster, "backup verify backup --identity identity", 1);
         assert!([&old, &new, "--cluster"].iter().all(|part| printed.contains(*part)), "{printed}");
         assert_eq!(verify(&cluster, &format!("backup --cluster {old}"))["state_digest"], state);
+        let line = format!("backup verify backup -i identity --cluster {new} --until 2020-01-01");
+        assert!(run_cli(&cluster, &line, 1).contains(&old), "the predecessor has earlier backups");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drill_finds_a_missing_end_and_the_cluster_starts_a_new_chain() {
+    let cluster = start("interval = '1h'").await;
+    let folder = cluster.folder().join("backup");
+    let key = cluster.operator_key.display();
+    let kit =
+        format!("recovery-kit create --threshold 1 --shares 1 --out kit --operator-key {key}");
+    run_cli(&cluster, &kit, 0);
+    let list = |folder: &Path| {
+        let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        files.collect::<BTreeSet<_>>()
+    };
+    let share = list(&cluster.folder().join("kit")).pop_first().unwrap();
+    let drill = format!(
+        "backup drill {} -i identity --share {} --record",
+        folder.display(),
+        share.display()
+    );
+    await_stored(&cluster).await;
+    let chain = folder.join(names(&folder).iter().rfind(|name| !name.contains('.')).unwrap());
+    let kept = list(&chain);
+    run_cli(&cluster, "key create orders", 0);
+    await_stored(&cluster).await;
+    for file in list(&chain).difference(&kept) {
+        fs::remove_file(file).unwrap();
+    }
+
+    let before = names(&folder).len();
+    let printed = run_cli(&cluster, &drill, 2);
+    assert!(printed.contains("but the cluster has stored those up to"), "{printed}");
+    eventually("a new chain", async || names(&folder).len() >= before + 2).await;
+    assert_eq!(verify(&cluster, "backup")["keys"], 1);
+    run_cli(&cluster, &drill, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_spare_hsm_restores_alone_and_a_kit_change_reports_a_stalled_backup() {
+    let mut cluster = start("interval = '1h'").await;
+    let spare = NodeFiles::create(&cluster.folder().join("spare"), "spare", Hsm::Embedded);
+    let config = spare.config.display().to_string();
+    let public = run_cli(&cluster, &format!("hsm enrolment-key --config {config}"), 0);
+    fs::write(cluster.folder().join("spki.pem"), public).unwrap();
+    let operator = format!("--operator-key {}", cluster.operator_key.display());
+    let line = format!("recovery-kit create --public-key spki.pem --name spare {operator}");
+    assert!(run_cli(&cluster, &line, 0).contains("opens the continuous backup from now on"));
+    let root = TestCaller::root(&cluster);
+    root.key("default", json!({"name": "orders"})).await;
+    let ciphertext = root.encrypt("default", "orders").await.ok()["ciphertext"].clone();
+    await_stored(&cluster).await;
+
+    fs::rename(cluster.folder().join("backup"), cluster.folder().join("saved")).unwrap();
+    let line = format!("recovery-kit create --out kit {operator}");
+    assert!(run_cli(&cluster, &line, 0).contains("the kit does not open it yet"));
+    let kits = cluster.client().recovery_kits().await.unwrap();
+    let id = &kits.iter().find(|kit| kit.name == "spare").unwrap().id;
+    assert!(
+        run_cli(&cluster, &format!("recovery-kit drop {id} --yes"), 0).contains("Keep its shares")
+    );
+    cluster.kill(0);
+
+    let line = format!("restore --config {config} --from saved --identity identity {operator}");
+    let output = run_cli(&cluster, &line, 0);
+    let restored: Value =
+        serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
+    let builder = client::Client::builder([spare.listen_addresses[0].to_string()]);
+    let client =
+        builder.ca_file(&cluster.ca).unwrap().token(text(&restored["token"])).build().unwrap();
+    let _node = spare.start();
+    eventually("the restored node serves", async || client.cluster().await.is_ok()).await;
+    let request = serde_json::from_value(json!({"ciphertext": ciphertext})).unwrap();
+    client.decrypt("orders", &request).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
