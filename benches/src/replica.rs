@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AUDIT_FORMAT, Authority, BeginAudit, Change, Command, CreateKey, Initialise, KeyChangeTarget,
+    AUDIT_FORMAT, BeginAudit, Change, ClusterCa, Command, CreateKey, Initialise, KeyChangeTarget,
     KeyTraits, Member, MembershipState, NewEpoch, Principal, RotateKey, SwitchFormat, Tick, Token,
     WrappedMaterial,
 };
@@ -296,7 +296,7 @@ pub fn initialise() -> Command {
             created_at: now(),
             expires_at: None,
         },
-        authority: Authority { certificate_pem: String::new(), key: ca.clone() },
+        authority: ClusterCa { certificate_pem: String::new(), key: ca.clone() },
         authority_key: new_key(u64::MAX, Namespace::system(), ca),
     };
     Command { by: Principal::Cluster, ..client_command(u64::MAX, Change::from(first)) }

@@ -61,7 +61,7 @@ impl Change {
             | Self::Member(_)
             | Self::Join(_)
             | Self::Kit(_)
-            | Self::Authority(_)
+            | Self::ClusterCa(_)
             | Self::Exposure(_)
             | Self::Succession(_) => BTreeSet::new(),
         };

@@ -11,10 +11,10 @@
 mod access;
 mod approvals;
 mod audit;
-mod authority;
 mod backups;
 mod certificates;
 mod cluster;
+mod cluster_ca;
 mod effects;
 mod exposures;
 mod history;
@@ -38,10 +38,10 @@ mod witnesses;
 pub use access::*;
 pub use approvals::*;
 pub use audit::*;
-pub use authority::*;
 pub use backups::*;
 pub use certificates::*;
 pub use cluster::*;
+pub use cluster_ca::*;
 pub use effects::ChangeEffects;
 pub use exposures::*;
 pub use history::{HistoryStart, Interval, Moment, PastRecords, RecordVersion};
@@ -65,10 +65,10 @@ pub mod view {
     pub use crate::access::view::*;
     pub use crate::approvals::view::*;
     pub use crate::audit::view::*;
-    pub use crate::authority::view::*;
     pub use crate::backups::view::*;
     pub use crate::certificates::view::*;
     pub use crate::cluster::view::*;
+    pub use crate::cluster_ca::view::*;
     pub use crate::exposures::view::*;
     pub use crate::history::history_start;
     pub use crate::issuers::view::*;
@@ -90,8 +90,8 @@ pub mod view {
 pub(crate) mod at {
     pub(crate) use crate::access::record_keys::*;
     pub(crate) use crate::audit::record_keys::*;
-    pub(crate) use crate::authority::record_keys::*;
     pub(crate) use crate::cluster::record_keys::*;
+    pub(crate) use crate::cluster_ca::record_keys::*;
     pub(crate) use crate::joins::record_keys::*;
     pub(crate) use crate::kek::record_keys::*;
     pub(crate) use crate::keys::record_keys::*;

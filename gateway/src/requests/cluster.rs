@@ -1,7 +1,7 @@
 //! Requests that manage the cluster's KEK, CA, operators, recovery kits and settings.
 
 use cluster_service::{
-    AuthorityView, ClusterSettings, ClusterSettingsPatch, KitView, OperatorsView, TombstonePage,
+    ClusterCaView, ClusterSettings, ClusterSettingsPatch, KitView, OperatorsView, TombstonePage,
 };
 use model::KekEpoch;
 use model_types::{KitId, Span};
@@ -26,15 +26,15 @@ requests! {
         on RequestTarget::Cluster, services.cluster.kek.rotate(context);
 
     /// Reads the cluster's CA certificates.
-    ShowCa {} -> ReadResponse<AuthorityView>,
+    ShowClusterCa {} -> ReadResponse<ClusterCaView>,
         on RequestTarget::Cluster, services.cluster.authorities.show(context);
 
     /// Starts a rotation of the cluster's CA.
-    RotateCa { after: Span } -> ChangeResponse<()>,
+    RotateClusterCa { after: Span } -> ChangeResponse<()>,
         on RequestTarget::Cluster, services.cluster.authorities.rotate(context, request.after);
 
     /// Drops the previous CA after a rotation.
-    DropFormerCa {} -> ChangeResponse<()>,
+    DropFormerClusterCa {} -> ChangeResponse<()>,
         on RequestTarget::Cluster, services.cluster.authorities.drop_former(context);
 
     /// Reads the public keys of the cluster's operators.

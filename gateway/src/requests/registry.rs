@@ -61,7 +61,7 @@ registry! {
         ApproveJoin, RemoveNode, ListExposedVersions, CordonNode, UncordonNode, TransferLeader,
         PromoteNode, DemoteNode, RecordDrill, PurgeCopies,
         ListSuspendedCredentials, ResumeCredentials, ListAccessTombstones,
-        RotateKek, ShowCa, RotateCa, DropFormerCa, ShowOperators, RotateOperators, ListRecoveryKits,
+        RotateKek, ShowClusterCa, RotateClusterCa, DropFormerClusterCa, ShowOperators, RotateOperators, ListRecoveryKits,
         PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,
         CreateSink, ListSinks, ShowSink, UpdateSink, DeleteSink, ListWitnesses, UpdateWitnesses,
         PruneAudit, Record, CatchUp, RecoverAccess, RegisterCertificate, ListClientCertificates,

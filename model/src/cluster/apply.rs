@@ -147,7 +147,7 @@ impl ApplyContext<'_> {
         self.put_epoch(&initial.epoch, EpochState::Active, BTreeSet::from([member.node]));
         self.put_token(&initial.token);
         self.create_key(&initial.authority_key)?;
-        self.draft.put(crate::at::authority(), &initial.authority);
+        self.draft.put(crate::at::cluster_ca(), &initial.authority);
         Ok(Receipt::Done)
     }
 

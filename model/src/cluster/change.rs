@@ -12,7 +12,7 @@ use super::settings::{
 };
 use crate::access::Token;
 use crate::audit::AuditSettingsPatch;
-use crate::authority::Authority;
+use crate::cluster_ca::ClusterCa;
 use crate::kek::NewEpoch;
 use crate::keys::{CreateKey, KeySettingsPatch};
 use crate::machine::changes;
@@ -60,7 +60,7 @@ pub struct Initialise {
     pub member: Member,
     pub epoch: NewEpoch,
     pub token: Token,
-    pub authority: Authority,
+    pub authority: ClusterCa,
     pub authority_key: CreateKey,
 }
 

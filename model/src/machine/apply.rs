@@ -169,7 +169,7 @@ impl ApplyContext<'_> {
             Change::Member(change) => self.change_members(change),
             Change::Join(change) => self.change_joins(change),
             Change::Kit(change) => self.change_kits(change),
-            Change::Authority(change) => self.change_authority(change),
+            Change::ClusterCa(change) => self.change_cluster_ca(change),
             Change::Access(change) => self.change_access(change),
             Change::Exposure(change) => self.change_exposures(change),
             Change::Succession(change) => self.change_succession(change),

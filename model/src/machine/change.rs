@@ -131,7 +131,7 @@ nouns! {
     Member(MemberChange),
     Join(JoinChange),
     Kit(KitChange),
-    Authority(AuthorityChange),
+    ClusterCa(ClusterCaChange),
     Access(AccessChange),
     Exposure(ExposureChange),
     Succession(SuccessionChange),

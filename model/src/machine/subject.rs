@@ -125,7 +125,7 @@ impl Change {
             | Self::Witness(_)
             | Self::Backup(_)
             | Self::Kek(_)
-            | Self::Authority(_)
+            | Self::ClusterCa(_)
             | Self::Succession(_) => None,
         }
     }

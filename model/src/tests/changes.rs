@@ -12,8 +12,8 @@ use trust::{
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    AcknowledgeEpoch, AdmitGranted, ApplyToJoin, ApproveJoin, Authority, CancelKeyDestruction,
-    Change, Command, CreateJoinToken, CreateKey, CreateToken, DisableKey, EnableKey, GrantJoins,
+    AcknowledgeEpoch, AdmitGranted, ApplyToJoin, ApproveJoin, CancelKeyDestruction, Change,
+    ClusterCa, Command, CreateJoinToken, CreateKey, CreateToken, DisableKey, EnableKey, GrantJoins,
     Idempotency, Initialise, JoinApplication, KeyChangeTarget, KeyTraits, Kit, Member,
     MembershipState, NewEpoch, PinKit, Principal, ProposeEpoch, ProposeEscrowedEpoch, RequestJoin,
     RotateKey, ScheduleKeyDestruction, Token, WrappedMaterial,
@@ -158,7 +158,7 @@ pub(super) fn initialise() -> Initialise {
             created_at: START_TIME,
             expires_at: None,
         },
-        authority: Authority { certificate_pem: "PEM".into(), key: key_name("ca") },
+        authority: ClusterCa { certificate_pem: "PEM".into(), key: key_name("ca") },
         authority_key: CreateKey {
             namespace: Namespace::system(),
             algorithm: Algorithm::EcdsaP256,

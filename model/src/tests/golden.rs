@@ -26,9 +26,9 @@ use super::samples;
 use crate::machine::deduplication::{IdempotencyRecord, StoredResult};
 use crate::machine::expiry::ExpiryEntry;
 use crate::{
-    Authority, BootstrapRecord, CertificateNames, Change, Cluster, Command, Enrolment, Exposure,
-    FormerAuthority, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit,
-    KitChange, Member, MemberChange, NextAuthority, Outcome, Settings, Succession, Token,
+    BootstrapRecord, CertificateNames, Change, Cluster, ClusterCa, Command, Enrolment, Exposure,
+    FormerClusterCa, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit,
+    KitChange, Member, MemberChange, NextClusterCa, Outcome, Settings, Succession, Token,
     WrapCounts,
 };
 
@@ -94,7 +94,7 @@ record_types! {
     17 => Cluster,
     18 => Settings,
     19 | 41 | 98 => Time,
-    20 => Authority,
+    20 => ClusterCa,
     21 => Kit,
     22 | 52 | 70 | 91 | 104 => Vec<u8>,
     23 => Succession,
@@ -103,8 +103,8 @@ record_types! {
     26 => Exposure,
     29 => Enrolment,
     30 => AdmissionGrant,
-    31 => NextAuthority,
-    32 => FormerAuthority,
+    31 => NextClusterCa,
+    32 => FormerClusterCa,
     33 => Revision,
     34 => OperatorsLink,
     35 => BootstrapRecord,

@@ -11,7 +11,7 @@ use super::changes::*;
 use super::replica::*;
 use super::samples;
 use crate::{
-    AuthorityChange, CancelKeyDestruction, CancelVersionDestruction, Change, ClusterChange,
+    CancelKeyDestruction, CancelVersionDestruction, Change, ClusterCaChange, ClusterChange,
     Command, DisableKey, DisableVersion, DropKit, Effects, EnableKey, EnableVersion, EpochState,
     EvictLost, ExposureChange, ForgetEpoch, JoinChange, KekChange, KekPolicyPatch, KeyChange,
     KeyPatch, KitChange, MemberChange, MembershipState, MoveMember, NextVersion, PatchKekPolicy,
@@ -368,9 +368,9 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             }
             ExposureChange::EvictLost(_) => Vec::new(),
         },
-        Change::Authority(change) => match change {
-            AuthorityChange::RotateAuthority(it) => vec![&mut it.key.wrapped],
-            AuthorityChange::AdvanceAuthority(_) | AuthorityChange::DropFormerAuthority(_) => {
+        Change::ClusterCa(change) => match change {
+            ClusterCaChange::RotateAuthority(it) => vec![&mut it.key.wrapped],
+            ClusterCaChange::AdvanceAuthority(_) | ClusterCaChange::DropFormerAuthority(_) => {
                 Vec::new()
             }
         },

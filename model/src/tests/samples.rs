@@ -6,8 +6,8 @@ use trust::MemberStatement;
 
 use std::collections::BTreeSet;
 
-use super::authority::rotate as rotate_authority;
 use super::changes::*;
+use super::cluster_ca::rotate as rotate_authority;
 use super::operators::hand_over;
 use super::replica::*;
 use crate::machine::tables;

@@ -243,7 +243,7 @@ pub(crate) fn plan_successor<R: Records>(
         model::create_successor(predecessor.records, &plan).map_err(text)?;
     let warnings =
         warnings(predecessor.records, &plan, &notes, options.coverage.as_ref()).map_err(text)?;
-    let authority = view::authority(predecessor.records).map_err(text)?;
+    let authority = view::cluster_ca(predecessor.records).map_err(text)?;
     Ok(PlannedSuccessor {
         changes,
         warnings,

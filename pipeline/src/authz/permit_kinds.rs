@@ -115,7 +115,7 @@ permits! {
     UseAcme: AcmeChange;
     ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange | ApprovalChange
         | CaAccessChange;
-    ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
+    ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | ClusterCaChange
         | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange
         | BackupChange;
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Authority, Change, Command, CreateKey, DisableKey, Initialise, KeyChangeTarget, KeyTraits,
+    Change, ClusterCa, Command, CreateKey, DisableKey, Initialise, KeyChangeTarget, KeyTraits,
     Member, MembershipState, NewEpoch, Principal, SwitchFormat, Token, WrappedMaterial,
 };
 use model_types::{
@@ -66,7 +66,7 @@ pub(crate) fn initialise() -> Command {
             created_at: Time::default(),
             expires_at: None,
         },
-        authority: Authority { certificate_pem: String::new(), key: ca.clone() },
+        authority: ClusterCa { certificate_pem: String::new(), key: ca.clone() },
         authority_key: new_key(0, Namespace::system(), ca),
     };
     command(0, Change::from(first))

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use trust::{MemberStatement, Operators, Signature, StatementError, TrustRoot};
 
 use crate::auto_bootstrap::{AutoBootstrap, BootstrapConfigError};
-use crate::ca::{CaError, generate_ca};
+use crate::cluster_ca::{CaError, generate_ca};
 use crate::membership::joining::JoiningNode;
 
 /// The ID of the node that bootstraps a cluster.

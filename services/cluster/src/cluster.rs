@@ -13,7 +13,7 @@ use wrapping::Unwrapper;
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover, RemovalDetector, ScaleDown};
 use crate::backup::{BackupSchedule, BackupService, ScheduledBackups};
-use crate::ca::{
+use crate::cluster_ca::{
     CaRotation, CertificateManager, CertificateNaming, CertificateOptions, NameValidator,
 };
 use crate::doctor::{Doctor, ExpiryScanner};

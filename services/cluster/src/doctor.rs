@@ -27,7 +27,7 @@ use self::expiry::ExpiringGroup;
 pub(crate) use self::expiry::ExpiryScanner;
 use self::facts::{BootstrapToken, Facts, ForeignBackups, MemberFacts};
 use crate::backup::{BackupRecorder, ScheduledBackups};
-use crate::ca::validity_period;
+use crate::cluster_ca::validity_period;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 use crate::peer::client::PeerClient;
@@ -75,9 +75,9 @@ impl Doctor {
             let sees_file = may(Right::MakeBackup)? || may(Right::ReadAudit)?;
             let sees_sinks = may(Right::ListAuditSinks)?;
             let (expiring, unnamed_expiring) = split_by_visibility(authz, &expiring)?;
-            let authority = match view::next_authority(authz)? {
+            let authority = match view::next_cluster_ca(authz)? {
                 Some(next) => Some(next.authority),
-                None => view::authority(authz)?,
+                None => view::cluster_ca(authz)?,
             };
             let validity = authority.and_then(|ca| validity_period(&ca.certificate_pem));
             let intervals = nodes.values().filter_map(|node| node.backup_interval_ms);

@@ -8,8 +8,8 @@
 mod auto_bootstrap;
 mod backup;
 mod bootstrap;
-mod ca;
 mod cluster;
+mod cluster_ca;
 mod doctor;
 mod exposures;
 mod formats;
@@ -50,11 +50,11 @@ pub use bootstrap::{
     BootstrapPlan, FIRST_NODE, InitError, PreparedBootstrap, bootstrap_token, new_cluster_id,
     plan_auto_bootstrap, plan_bootstrap, prepare, start,
 };
-pub use ca::{
-    ApiProbe, AuthorityView, CaRotation, CertificateManager, CertificateNaming, CertificateOptions,
+pub use cluster::{ClusterServices, TaskOptions};
+pub use cluster_ca::{
+    ApiProbe, CaRotation, CertificateManager, CertificateNaming, CertificateOptions, ClusterCaView,
     IssuedCertificate, SignedClientCertificate,
 };
-pub use cluster::{ClusterServices, TaskOptions};
 pub use doctor::Doctor;
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};
 pub use formats::{FormatSwitch, UpgradeBlocker};

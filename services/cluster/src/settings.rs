@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use trust::SafeguardOverride;
 
 use crate::backup::ScheduledBackups;
-use crate::ca::NameValidator;
+use crate::cluster_ca::NameValidator;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 

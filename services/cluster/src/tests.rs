@@ -1,8 +1,8 @@
 //! Tests that run whole clusters in one process, with embedded HSM tokens, real Raft logs and
 //! loopback networking.
 
-mod authority;
 mod backups;
+mod cluster_ca;
 mod doctor;
 mod drain;
 mod enrolment;

@@ -42,7 +42,7 @@ impl Subscriber for ReconcilerWaker {
             | Change::Policy(_)
             | Change::Issuer(_)
             | Change::Approval(_)
-            | Change::Authority(_)
+            | Change::ClusterCa(_)
             | Change::Succession(_) => false,
         };
         if work {

@@ -1,8 +1,8 @@
 //! Handlers for KEK rotation, the cluster CA, operator keys and Raft snapshots.
 
 use gateway::requests::{
-    DropFormerCa, MakeSnapshot, PurgeCopies, RotateCa, RotateKek, RotateOperators, ShowCa,
-    ShowCluster, ShowOperators,
+    DropFormerClusterCa, MakeSnapshot, PurgeCopies, RotateClusterCa, RotateKek, RotateOperators,
+    ShowCluster, ShowClusterCa, ShowOperators,
 };
 use gateway::{Dispatcher, Services};
 
@@ -81,7 +81,7 @@ pub(crate) async fn name_operators(
 }
 
 pub(crate) async fn show_ca(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::from_read(dispatcher.dispatch(&call.request, &ShowCa {}).await?, |authority| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowClusterCa {}).await?, |authority| {
         Reply::json(&wire::ClusterCa {
             bundle: authority.trusted.concat(),
             next_issues_from: authority.next_issues_from.map(render::time),
@@ -96,7 +96,7 @@ pub(crate) async fn rotate_ca(
 ) -> HandlerResult {
     let wire::RotateCa { after } = call.json_or_default()?;
     let after = render::span(after.unwrap_or(wire::Span::from_days(1)));
-    let rotated = dispatcher.dispatch(&call.request, &RotateCa { after }).await?;
+    let rotated = dispatcher.dispatch(&call.request, &RotateClusterCa { after }).await?;
     Reply::from_change(rotated, |()| Ok(Reply::no_content()))
 }
 
@@ -104,7 +104,7 @@ pub(crate) async fn drop_former_ca(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let dropped = dispatcher.dispatch(&call.request, &DropFormerCa {}).await?;
+    let dropped = dispatcher.dispatch(&call.request, &DropFormerClusterCa {}).await?;
     Reply::from_change(dropped, |()| Ok(Reply::no_content()))
 }
 

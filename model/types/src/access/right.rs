@@ -155,14 +155,14 @@ rights! {
     ReadCluster on Cluster:
         ShowCluster = "show_cluster" [], ListJoins = "list_joins" [],
         ListJoinTokens = "list_join_tokens" [], ListExposedVersions = "list_exposed_versions" [],
-        ShowCa = "show_ca" [], ShowOperators = "show_operators" [],
+        ShowClusterCa = "show_ca" [], ShowOperators = "show_operators" [],
         ListTombstones = "list_tombstones" [], ShowSettings = "show_settings" [];
     RunCluster on Cluster:
         CreateJoinToken = "create_join_token" [], RevokeJoinToken = "revoke_join_token" [],
         GrantJoins = "grant_joins" [], ApproveJoin = "approve_join" [],
         RemoveNode = "remove_node" [], CordonNode = "cordon_node" [],
         UncordonNode = "uncordon_node" [], TransferLeader = "transfer_leader" [],
-        RotateKek = "rotate_kek" [], RotateCa = "rotate_ca" [], DropFormerCa = "drop_former_ca" [],
+        RotateKek = "rotate_kek" [], RotateClusterCa = "rotate_ca" [], DropFormerClusterCa = "drop_former_ca" [],
         RotateOperators = "rotate_operators" [], MakeSnapshot = "make_snapshot" [],
         MakeBackup = "make_backup" [], UpdateSettings = "update_settings" [],
         PinRecoveryKit = "pin_recovery_kit" [], ListRecoveryKits = "list_recovery_kits" [],

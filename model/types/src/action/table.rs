@@ -62,9 +62,9 @@ actions! {
     UncordonNode = "uncordon_node", since 4, Change, needs [UncordonNode], as [], also [], secret false;
     TransferLeader = "transfer_leader", since 4, NonIdempotent, needs [TransferLeader], as [], also [], secret false;
     RotateKek = "rotate_kek", since 4, Change, needs [RotateKek], as [], also [], secret false;
-    ShowCa = "show_ca", since 4, Read, needs [ShowCa], as [], also [], secret false;
-    RotateCa = "rotate_ca", since 4, Change, needs [RotateCa], as [], also [], secret false;
-    DropFormerCa = "drop_former_ca", since 4, Change, needs [DropFormerCa], as [], also [], secret false;
+    ShowClusterCa = "show_ca", since 4, Read, needs [ShowClusterCa], as [], also [], secret false;
+    RotateClusterCa = "rotate_ca", since 4, Change, needs [RotateClusterCa], as [], also [], secret false;
+    DropFormerClusterCa = "drop_former_ca", since 4, Change, needs [DropFormerClusterCa], as [], also [], secret false;
     ShowOperators = "show_operators", since 4, Read, needs [ShowOperators], as [], also [], secret false;
     RotateOperators = "rotate_operators", since 4, Change, needs [RotateOperators], as [], also [], secret false;
     MakeSnapshot = "make_snapshot", since 4, NonIdempotent, needs [MakeSnapshot], as [], also [], secret false;

@@ -256,7 +256,7 @@ impl World {
                 created_at: self.now,
                 expires_at: None,
             },
-            authority: Authority { certificate_pem: String::new(), key: authority.name.clone() },
+            authority: ClusterCa { certificate_pem: String::new(), key: authority.name.clone() },
             authority_key: key(authority, 3),
         }
     }

@@ -136,7 +136,7 @@ impl OperatorTakeover {
                 node: self.handles.local.node_id(),
                 cluster: cluster.id,
                 lineage: cluster.lineage,
-                ca: view::trusted_authorities(view)?.concat(),
+                ca: view::trusted_cluster_cas(view)?.concat(),
                 addresses: members.into_iter().map(|member| member.api_address).collect(),
             })
         })

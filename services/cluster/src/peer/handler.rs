@@ -8,7 +8,7 @@ use transport::{PeerCaller, PeerRejection};
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
 use crate::backup::{BackupReason, BackupRecorder, ScheduledBackups};
-use crate::ca::CertificateManager;
+use crate::cluster_ca::CertificateManager;
 use crate::doctor::Doctor;
 use crate::handles::Handles;
 use crate::leadership::PreferredZone;

@@ -394,7 +394,7 @@ impl AdmissionHandler {
                 cluster: cluster.id,
                 node,
                 members,
-                authority_pem: view::trusted_authorities(view)?.concat(),
+                authority_pem: view::trusted_cluster_cas(view)?.concat(),
             })))
         })
     }

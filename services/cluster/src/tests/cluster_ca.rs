@@ -12,7 +12,7 @@ impl TestCluster {
     async fn trusted(&self) -> Vec<String> {
         self.leader()
             .authorities
-            .show(&mut self.request_context(Action::ShowCa))
+            .show(&mut self.request_context(Action::ShowClusterCa))
             .await
             .unwrap()
             .value
@@ -66,7 +66,7 @@ async fn a_certificate_from_the_future_is_replaced_once_the_clock_is_corrected()
         let is_valid = |_: &TestCluster| {
             let issued = node.certificates.issued().borrow().clone();
             let now = node.handles.local.now();
-            issued.is_some_and(|issued| ca::is_valid_at(&issued.chain_pem, now))
+            issued.is_some_and(|issued| crate::cluster_ca::is_valid_at(&issued.chain_pem, now))
         };
         cluster.wait_until("the certificate is valid", is_valid).await;
     }
@@ -86,13 +86,13 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
     cluster
         .leader()
         .authorities
-        .rotate(&mut cluster.request_context(Action::RotateCa), soon)
+        .rotate(&mut cluster.request_context(Action::RotateClusterCa), soon)
         .await
         .unwrap();
     let twice = cluster
         .leader()
         .authorities
-        .rotate(&mut cluster.request_context(Action::RotateCa), soon)
+        .rotate(&mut cluster.request_context(Action::RotateClusterCa), soon)
         .await;
     assert!(matches!(twice, Err(Error::WrongState(_))), "{twice:?}");
     let announced = cluster.trusted().await;
@@ -109,7 +109,7 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
     let view = cluster
         .leader()
         .authorities
-        .show(&mut cluster.request_context(Action::ShowCa))
+        .show(&mut cluster.request_context(Action::ShowClusterCa))
         .await
         .unwrap()
         .value;
@@ -118,14 +118,14 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
     cluster
         .leader()
         .authorities
-        .drop_former(&mut cluster.request_context(Action::DropFormerCa))
+        .drop_former(&mut cluster.request_context(Action::DropFormerClusterCa))
         .await
         .unwrap();
     assert_eq!(cluster.trusted().await, std::slice::from_ref(next));
     cluster
         .leader()
         .authorities
-        .rotate(&mut cluster.request_context(Action::RotateCa), Span(0))
+        .rotate(&mut cluster.request_context(Action::RotateClusterCa), Span(0))
         .await
         .unwrap();
     cluster.stop().await;
@@ -143,7 +143,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     let leader = &cluster.nodes[&leader.0];
     let issued_names = async || {
         let chain = leader.certificates.sign(member, &spki, &requested).await.unwrap();
-        let names = ca::names_in(&chain).unwrap();
+        let names = crate::cluster_ca::names_in(&chain).unwrap();
         // Skip the node's own name at the start and the three loopback names at the end.
         names[1..names.len() - 3].to_vec()
     };

@@ -1,14 +1,13 @@
 //! The cluster CA. It signs the TLS certificates that nodes present to clients, and those of KMIP
 //! clients.
 
-mod authority;
 mod certificates;
 mod client_certificates;
 mod name_validation;
 mod names;
 mod rotation;
+mod signing;
 
-pub(crate) use authority::{CaError, generate_ca};
 pub(crate) use certificates::validity_period;
 pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
 #[cfg(test)]
@@ -16,4 +15,5 @@ pub(crate) use certificates::{is_valid_at, names_in};
 pub use client_certificates::SignedClientCertificate;
 pub(crate) use name_validation::NameValidator;
 pub use name_validation::{ApiProbe, CertificateNaming};
-pub use rotation::{AuthorityView, CaRotation};
+pub use rotation::{CaRotation, ClusterCaView};
+pub(crate) use signing::{CaError, generate_ca};

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
-use super::authority::generate_next_ca;
+use super::signing::generate_next_ca;
 use crate::handles::Handles;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -28,7 +28,7 @@ pub struct CaRotation {
 
 /// The trust bundle for clients and the progress of any CA rotation.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct AuthorityView {
+pub struct ClusterCaView {
     /// The trusted CA certificates as PEM, with the issuing CA first.
     pub trusted: Vec<String>,
     /// When the next CA starts issuing certificates.
@@ -46,14 +46,14 @@ impl CaRotation {
     pub async fn show(
         &self,
         context: &mut RequestContext,
-    ) -> Result<ReadResponse<AuthorityView>, Error> {
+    ) -> Result<ReadResponse<ClusterCaView>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(context, |view| {
-                Ok(AuthorityView {
-                    trusted: view::trusted_authorities(view)?,
-                    next_issues_from: view::next_authority(view)?.map(|next| next.issues_from),
-                    former_until: view::former_authority(view)?.map(|former| former.until),
+                Ok(ClusterCaView {
+                    trusted: view::trusted_cluster_cas(view)?,
+                    next_issues_from: view::next_cluster_ca(view)?.map(|next| next.issues_from),
+                    former_until: view::former_cluster_ca(view)?.map(|former| former.until),
                 })
             })
             .await
@@ -109,8 +109,8 @@ impl CaRotation {
 
     fn is_due(&self) -> bool {
         let due = self.handles.local.read(|view| {
-            let next = view::next_authority(view)?.map(|next| next.issues_from);
-            let former = view::former_authority(view)?.map(|former| former.until);
+            let next = view::next_cluster_ca(view)?.map(|next| next.issues_from);
+            let former = view::former_cluster_ca(view)?.map(|former| former.until);
             Ok::<_, model::StateReadError>(next.into_iter().chain(former).min())
         });
         due.ok().flatten().is_some_and(|due| due <= self.handles.local.now())

@@ -22,9 +22,9 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
-use super::authority;
 use super::name_validation::NameValidator;
 use super::names::requested_names;
+use super::signing;
 use crate::handles::Handles;
 use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
 use crate::protocol::{MemberRequest, MemberResponse, unexpected_response};
@@ -192,7 +192,7 @@ impl CertificateManager {
 
     /// Returns whether the chain's issuer differs from the current CA in this node's state.
     fn has_outdated_issuer(&self, chain_pem: Option<&str>) -> bool {
-        let current = self.handles.local.read(|view| view::authority(view)).ok().flatten();
+        let current = self.handles.local.read(|view| view::cluster_ca(view)).ok().flatten();
         match (chain_pem, current) {
             (Some(chain), Some(current)) => !chain.ends_with(&current.certificate_pem),
             (None, _) | (_, None) => false,
@@ -231,21 +231,21 @@ impl CertificateManager {
         // Clients would reject a certificate from a leader whose clock is far ahead. The cluster
         // time catches up only if a majority of the voters have a similar time.
         let now = self.handles.local.now();
-        if now > self.handles.local.read(|view| view::now(view))?.plus(authority::BACKDATING) {
+        if now > self.handles.local.read(|view| view::now(view))?.plus(signing::BACKDATING) {
             return Err(Error::WrongState(
                 "the leader's clock is ahead of the cluster time".into(),
             ));
         }
         let names = self.name_validator.names_for(node, requested).await?;
         let (authority_pem, key) = self.unwrap_authority().await?;
-        authority::issue(&authority_pem, &key, &names, spki, now)
+        signing::issue(&authority_pem, &key, &names, spki, now)
             .map_err(|error| Error::Internal(error.to_string()))
     }
 
     /// Returns the CA's certificate as PEM, and its private key.
     pub(super) async fn unwrap_authority(&self) -> Result<(String, crypto::SecretBytes), Error> {
         let records = self.handles.local.read(|view| {
-            let Some(authority) = view::authority(view)? else { return Ok(None) };
+            let Some(authority) = view::cluster_ca(view)? else { return Ok(None) };
             let key = view::key(view, &Namespace::system(), &authority.key)?;
             let Some(key) = key else { return Ok(None) };
             let Some(version) = view::version(view, key.id, key.primary)? else { return Ok(None) };
@@ -307,11 +307,11 @@ mod tests {
     #[test]
     fn a_certificate_is_renewed_at_two_thirds() {
         let now = Environment::system().now();
-        let ca = authority::generate_ca(now).unwrap();
+        let ca = signing::generate_ca(now).unwrap();
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let spki = key.subject_public_key_info();
         let chain =
-            authority::issue(&ca.certificate_pem, &ca.key, &["n1".into()], &spki, now).unwrap();
+            signing::issue(&ca.certificate_pem, &ca.key, &["n1".into()], &spki, now).unwrap();
         let days = (usable_period(&chain).unwrap().end - now.0 / 1000) / (24 * 3600);
         assert!((18..=20).contains(&days), "{days} days of 30");
         let later = |days: u64| now.plus(Span::from_hours(24 * days));

@@ -7,7 +7,7 @@ use pipeline::Error;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData, SubjectPublicKeyInfo};
 use zeroize::Zeroizing;
 
-use super::{CertificateManager, authority};
+use super::{CertificateManager, signing};
 
 /// A client certificate and, if the cluster generated it, its private key. Both are PEM.
 pub struct SignedClientCertificate {
@@ -46,13 +46,13 @@ impl CertificateManager {
         };
         let (authority_pem, key) = self.unwrap_authority().await?;
         let valid = self.handles.local.now()..not_after;
-        let certificate = authority::issue_for_client(&authority_pem, &key, (name, &spki), valid)
+        let certificate = signing::issue_for_client(&authority_pem, &key, (name, &spki), valid)
             .map_err(internal)?;
         Ok(SignedClientCertificate { certificate, private_key })
     }
 
     /// Returns the CA certificates that a client must trust, as PEM.
     pub fn trusted_by_clients(&self) -> Result<String, Error> {
-        Ok(self.handles.local.read(|view| view::trusted_authorities(view))?.concat())
+        Ok(self.handles.local.read(|view| view::trusted_cluster_cas(view))?.concat())
     }
 }

@@ -1,15 +1,15 @@
-//! Commands that rotate the cluster's CA.
+//! Commands that rotate the cluster's CA. Audit leaves contain their names, which therefore stay.
 
 use model_types::Span;
 use serde::{Deserialize, Serialize};
 
-use super::state::Authority;
+use super::state::ClusterCa;
 use crate::keys::CreateKey;
 use crate::machine::changes;
 
 changes! {
     /// A change to the cluster's CA.
-    AuthorityChange(change) {
+    ClusterCaChange(change) {
         RotateAuthority -> (), since 3, reserve false, text true, sensitive [];
         AdvanceAuthority -> (), since 3, reserve false, text false, sensitive [];
         DropFormerAuthority -> (), since 3, reserve true, text false, sensitive [];
@@ -20,7 +20,7 @@ changes! {
 /// elapsed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateAuthority {
-    pub authority: Authority,
+    pub authority: ClusterCa,
     pub key: CreateKey,
     pub after: Span,
 }

@@ -5,7 +5,7 @@ use model_types::{Namespace, Span};
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    AdvanceAuthority, Authority, Change, CreateKey, DropFormerAuthority, KeyState, RotateAuthority,
+    AdvanceAuthority, Change, ClusterCa, CreateKey, DropFormerAuthority, KeyState, RotateAuthority,
     SwitchFormat, view,
 };
 
@@ -15,12 +15,12 @@ pub(super) fn rotate(name: &str, epoch: u32, after: Span) -> Change {
     let id = model_types::KeyId(id(900 + number));
     let wrapped = wrapped(epoch);
     let key = CreateKey { name: key_name(name), id, wrapped, ..key };
-    let authority = Authority { certificate_pem: format!("PEM {name}"), key: key_name(name) };
+    let authority = ClusterCa { certificate_pem: format!("PEM {name}"), key: key_name(name) };
     Change::from(RotateAuthority { authority, key, after })
 }
 
 fn trusted(replica: &Replica) -> Vec<String> {
-    view::trusted_authorities(&replica.records).unwrap()
+    view::trusted_cluster_cas(&replica.records).unwrap()
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn ca_is_trusted_before_and_after_its_issuing_period() {
         ),
         (Change::from(AdvanceAuthority), done),
     ]);
-    let issuing = |replica: &Replica| view::authority(&replica.records).unwrap().unwrap().key;
+    let issuing = |replica: &Replica| view::cluster_ca(&replica.records).unwrap().unwrap().key;
     assert_eq!(
         (issuing(&replica), trusted(&replica)),
         (key_name("ca"), vec!["PEM".into(), "PEM ca-2".into()])

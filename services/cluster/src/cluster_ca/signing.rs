@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crypto::SecretBytes;
 use hsm::Slot;
-use model::{Authority, CreateKey, KekEpoch, KeyTraits};
+use model::{ClusterCa, CreateKey, KekEpoch, KeyTraits};
 use model_types::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Span, Time, Version};
 use pipeline::{EntropyError, Environment};
 use rcgen::{
@@ -101,7 +101,7 @@ impl GeneratedCa {
         lineage: Lineage,
         epoch: &KekEpoch,
         key: KeyId,
-    ) -> Result<(Authority, CreateKey), pipeline::Error> {
+    ) -> Result<(ClusterCa, CreateKey), pipeline::Error> {
         let binding = KeyBinding {
             lineage,
             key,
@@ -125,7 +125,7 @@ impl GeneratedCa {
             deletion_protection: true,
             wrapped,
         };
-        Ok((Authority { certificate_pem: self.certificate_pem, key: self.name }, key))
+        Ok((ClusterCa { certificate_pem: self.certificate_pem, key: self.name }, key))
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     use x509_parser::pem::Pem;
 
     use super::*;
-    use crate::ca::names::requested_names;
+    use crate::cluster_ca::names::requested_names;
 
     const NOW: Time = Time(1_800_000_000_000);
 
