@@ -3,8 +3,8 @@
 //! A request keeps its operation id across retries, so a change that reaches two leaders is applied
 //! only once. [`LeaderRetry`] decides what to do after each failed attempt.
 
-mod authorities;
 pub(crate) mod aws;
+mod cas;
 mod catch_up;
 mod failed_logins;
 mod follower;

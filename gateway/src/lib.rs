@@ -31,6 +31,9 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use certificate_service::{
+    AcmeObject, AcmeResource, CertificateOrder, Jws, JwsError, SubjectKey,
+};
 pub use cluster_service::{
     AutoBootstrapStatus, BackupStream, BackupView, ClusterSettings, ClusterSettingsPatch,
     ClusterStatus, DiskStatus, EscrowedKek, ExposedVersion, ExposureView, FormatSwitch, KekStatus,
@@ -38,15 +41,14 @@ pub use cluster_service::{
     OutgoingEpoch, Phase, RecoveryPath, Role, StorageState, TombstonePage, UpgradeBlocker,
 };
 pub use key_service::{
-    AcmeObject, AcmeProblem, AcmeResource, AgreeItem, AliasCondition, AttributeUpdate,
-    CertificateItem, CertificateOrder, CompromiseReport, CsrItem, DecapsulateItem, DecryptItem,
-    Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions, FetchedMaterial, FetchedObject,
-    ImportItem, ImportKeyOptions, ImportParameters, InventoryEntry, InventoryFilter, InventoryPage,
-    Jws, JwsError, KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping, MacItem,
-    MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
+    AgreeItem, AliasCondition, AttributeUpdate, CertificateItem, CompromiseReport, CsrItem,
+    DecapsulateItem, DecryptItem, Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions,
+    FetchedMaterial, FetchedObject, ImportItem, ImportKeyOptions, ImportParameters, InventoryEntry,
+    InventoryFilter, InventoryPage, KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping,
+    MacItem, MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
     PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem, Signable, StoredChain,
-    SubjectKey, TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem,
-    VerifyMacItem, VersionDetails, WrapItem, WrappedImport, XksCiphertext, XksKeyMetadata,
+    TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem, VerifyMacItem,
+    VersionDetails, WrapItem, WrappedImport, XksCiphertext, XksKeyMetadata,
 };
 
 pub use access_service::messages as access;
@@ -83,4 +85,4 @@ pub use node::{Node, Record, ResponseFuture};
 pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;
 pub use requests::sealing::{OperationResult, Recipient, SecretOutput};
-pub use services::Services;
+pub use services::{Services, new_certificate_service};

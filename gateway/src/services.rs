@@ -1,10 +1,13 @@
 //! Bundles the node's services and implements [`Node`] for them.
 
+mod certificates;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
 use access_service::AccessService;
 use audit_service::AuditService;
+use certificate_service::CertificateService;
 use cluster_service::ClusterServices;
 use key_service::KeyService;
 use model_types::{Action, KeyId, NodeId};
@@ -17,6 +20,7 @@ use telemetry::stages::{self, Stage};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::certificates::new_certificate_service;
 use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
 use crate::monitor::RequestMonitor;
 use crate::node::{Node, Record, ResponseFuture};
@@ -29,6 +33,7 @@ pub struct Services {
     pub(crate) requests: CallerRequests,
     pub(crate) recorder: AuditRecorder,
     pub(crate) keys: KeyService,
+    pub(crate) certificates: OpaqueArc<CertificateService>,
     pub(crate) access: AccessService,
     pub(crate) approvals: approval_service::ApprovalService,
     pub(crate) cluster: OpaqueArc<ClusterServices>,
@@ -42,6 +47,7 @@ impl Services {
     pub fn new(
         pipeline: &Pipeline,
         keys: KeyService,
+        certificates: CertificateService,
         access: AccessService,
         cluster: ClusterServices,
         audit: AuditService,
@@ -51,6 +57,7 @@ impl Services {
             requests: pipeline.requests.clone(),
             recorder: pipeline.recorder.clone(),
             keys,
+            certificates: OpaqueArc::new(certificates),
             access,
             approvals: approval_service::ApprovalService::new(
                 pipeline.local.clone(),

@@ -1,5 +1,6 @@
 //! The error type that all services return and that each protocol maps to its own error codes.
 
+mod acme;
 pub(crate) mod detail;
 
 use model::{EntityKind, KeyState, Reject};
@@ -8,6 +9,7 @@ use raft_store::{BarrierError, ProposeError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+pub use self::acme::AcmeProblem;
 use self::detail::{ErrorDetail, ErrorMessage};
 use crate::EntropyError;
 

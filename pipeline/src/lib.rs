@@ -55,6 +55,7 @@ pub use authz::system_change::{
 };
 pub use cache::key_policy;
 pub use environment::{Clock, Entropy, EntropyError, Environment};
+pub use error::AcmeProblem;
 pub use error::Error;
 pub use error::detail::{ErrorDetail, ErrorMessage};
 pub use handles::Pipeline;

@@ -226,6 +226,23 @@ impl RequestContext {
         self.stale_input()
     }
 
+    /// Returns the error for a change that the state machine rejected. Marks the request for a retry
+    /// if the cause was only a concurrent key rotation, a concurrent KEK rotation, or an update after
+    /// which the caller's `If-Match` condition still holds.
+    #[must_use]
+    pub fn handle_rejection(&mut self, reject: model::Reject) -> Error {
+        if let model::Reject::RevisionMismatch { current } = reject {
+            self.revision_mismatch(current)
+        } else if matches!(
+            reject,
+            model::Reject::StaleEpoch { .. } | model::Reject::StaleVersion { .. }
+        ) {
+            self.stale_input()
+        } else {
+            reject.into()
+        }
+    }
+
     /// Calls `f` with shared access to the request and mutable access to its `progress` field,
     /// which is moved out for the duration of the call.
     pub(crate) fn with_progress<T>(

@@ -259,7 +259,7 @@ fn errors(result: &mut Result<ErasedResponse, Error>) -> Vec<&mut Error> {
 }
 
 fn collect_details(errors: &[&mut Error]) -> ErrorDetails {
-    errors.iter().map(|error| error.detail().cloned()).collect()
+    errors.iter().map(|error| error.detail().cloned().map(ErrorDetail::for_peer)).collect()
 }
 
 /// Reads the optional error details appended to the leader's response, and attaches them to
@@ -272,7 +272,7 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     let details: ErrorDetails = trailer.read().unwrap_or_default();
     for (error, detail) in errors.into_iter().zip(details) {
         if let Some(detail) = detail {
-            error.set_detail(detail);
+            error.set_detail(ErrorDetail::from_peer(detail));
         }
     }
 }

@@ -27,15 +27,15 @@ requests! {
 
     /// Reads the cluster's CA certificates.
     ShowClusterCa {} -> ReadResponse<ClusterCaView>,
-        on RequestTarget::Cluster, services.cluster.authorities.show(context);
+        on RequestTarget::Cluster, services.cluster.cluster_ca.show(context);
 
     /// Starts a rotation of the cluster's CA.
     RotateClusterCa { after: Span } -> ChangeResponse<()>,
-        on RequestTarget::Cluster, services.cluster.authorities.rotate(context, request.after);
+        on RequestTarget::Cluster, services.cluster.cluster_ca.rotate(context, request.after);
 
     /// Drops the previous CA after a rotation.
     DropFormerClusterCa {} -> ChangeResponse<()>,
-        on RequestTarget::Cluster, services.cluster.authorities.drop_former(context);
+        on RequestTarget::Cluster, services.cluster.cluster_ca.drop_former(context);
 
     /// Reads the public keys of the cluster's operators.
     ShowOperators {} -> ReadResponse<OperatorsView>,

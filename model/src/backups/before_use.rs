@@ -14,6 +14,15 @@ pub fn backup_before_use(records: &dyn Records) -> Result<bool, StateReadError> 
     Ok(records.get(&[tables::BACKUP_BEFORE_USE])?.is_some())
 }
 
+/// Returns the `backed_up` field of a response. Without `backup_before_use`, the cluster does not
+/// track which material is backed up.
+pub fn backup_status(
+    records: &dyn Records,
+    is_pending: bool,
+) -> Result<Option<bool>, StateReadError> {
+    Ok((is_pending || backup_before_use(records)?).then_some(!is_pending))
+}
+
 /// Returns the log index that added the newest material that became usable without a backup.
 pub fn last_unguarded_material(records: &dyn Records) -> Result<u64, StateReadError> {
     Ok(read(records, &[tables::UNGUARDED_MATERIAL])?.unwrap_or(0))

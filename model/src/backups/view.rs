@@ -2,7 +2,9 @@
 
 use model_types::{ClusterId, KitId};
 
-pub use super::before_use::{backup_before_use, is_recoverable_through, last_unguarded_material};
+pub use super::before_use::{
+    backup_before_use, backup_status, is_recoverable_through, last_unguarded_material,
+};
 use super::continuous::{BackupProgress, ChainRecord, IncrementSecret};
 pub use super::pending::{is_released_through, key_after_release, key_awaits_backup};
 use super::state::{BackupRecord, Drill};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use access_service::AccessService;
 use audit_service::AuditService;
 use axum::Router;
+use certificate_service::CertificateService;
 use cluster_service::{BootstrapPlan, CertificateNaming, ClusterServices, Roster, SlotIdentity};
 use gateway::{Dispatcher, Gateway, Services};
 use key_service::KeyService;
@@ -37,6 +38,7 @@ pub(super) struct AssembledNode {
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
     pub(super) keys: KeyService,
+    pub(super) certificates: CertificateService,
     pub(super) access: AccessService,
     pub(super) audit: AuditService,
     pub(super) cluster: ClusterServices,
@@ -125,10 +127,10 @@ pub(super) async fn assemble(
         pipeline.system.clone(),
         unwrapper.clone(),
         node.config.cache,
-    )
-    .with_list_base_url(
-        node.config.crl.base_url(&node.config.api.as_ref().unwrap_or(&node.config.peers).advertise),
     );
+    let advertised = &node.config.api.as_ref().unwrap_or(&node.config.peers).advertise;
+    let certificates = gateway::new_certificate_service(&pipeline, &keys)
+        .with_list_base_url(&node.config.crl.base_url(advertised));
     let trusted_roster = Arc::clone(&roster);
     let members = audit_service::AuditPeers {
         peers: peers.clone(),
@@ -179,9 +181,15 @@ pub(super) async fn assemble(
     let forwarder = PeerForwarder { peers, addresses: roster.clone() };
     let (span_exporter, tracer) = node.config.traces.start(&local.name).unzip();
     let monitor = gateway::RequestMonitor::new(node.config.log.slow_request, tracer);
-    let services =
-        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), audit.clone())
-            .with_monitor(monitor);
+    let services = Services::new(
+        &pipeline,
+        keys.clone(),
+        certificates.clone(),
+        access.clone(),
+        cluster.clone(),
+        audit.clone(),
+    )
+    .with_monitor(monitor);
     let options = gateway::GatewayOptions {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
@@ -201,6 +209,7 @@ pub(super) async fn assemble(
         roster,
         replica,
         keys,
+        certificates,
         access,
         audit,
         cluster,

@@ -107,6 +107,7 @@ pub(super) fn serve(
         });
     };
     tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
+    tasks.spawn(until_stopped(member.certificates.clone().run_revocation_lists().boxed()));
     tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
     if node.config.tls.is_none() {
         let certificates = cluster.certificates.clone();

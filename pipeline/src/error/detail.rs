@@ -8,6 +8,8 @@ use model::{EntityKind, RejectDetail};
 use model_types::{Export, State, Version};
 use serde::{Deserialize, Serialize};
 
+use super::AcmeProblem;
+
 /// The machine-readable cause of an error. Field names are those of the native API.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum ErrorDetail {
@@ -27,6 +29,25 @@ pub enum ErrorDetail {
     ExportLimit(Export),
     /// The version is older than the key's `decrypt_from` or `protect_from`.
     VersionTooOld,
+    /// The type of an ACME error. See [`Self::for_peer`] for its encoding.
+    #[serde(skip)]
+    Acme(AcmeProblem),
+}
+
+impl ErrorDetail {
+    /// Returns the form in which the detail is sent to another node. Release 0.4 expects the type of
+    /// an ACME error as the name of a field.
+    #[must_use]
+    pub fn for_peer(self) -> Self {
+        let Self::Acme(problem) = self else { return self };
+        Self::Field { name: problem.as_str().into() }
+    }
+
+    /// Reverses [`Self::for_peer`].
+    pub fn from_peer(detail: Self) -> Self {
+        let Self::Field { name } = &detail else { return detail };
+        AcmeProblem::parse(name).map_or(detail, Self::Acme)
+    }
 }
 
 /// The text of an error, with an optional machine-readable [`ErrorDetail`].
@@ -101,6 +122,15 @@ impl fmt::Debug for ErrorMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_acme_error_reaches_a_peer_as_a_field_name() {
+        let detail = ErrorDetail::Acme(AcmeProblem::BadNonce);
+        assert_eq!(detail.clone().for_peer(), ErrorDetail::Field { name: "badNonce".into() });
+        for detail in [detail, ErrorDetail::Field { name: "ttl".into() }] {
+            assert_eq!(ErrorDetail::from_peer(detail.clone().for_peer()), detail);
+        }
+    }
 
     #[test]
     fn the_detail_does_not_change_the_encoding() {

@@ -38,6 +38,12 @@ struct Inner {
 }
 
 impl LocalState {
+    /// This node's time, capped at the latest timestamp that the state machine would accept.
+    pub fn committable_time(&self) -> Time {
+        let log_time = self.read(|view| view::now(view)).unwrap_or_default();
+        self.now().min(log_time.plus(model::CLOCK_JUMP_MAX))
+    }
+
     pub(super) fn new(
         replica: Replica,
         node: NodeInfo,

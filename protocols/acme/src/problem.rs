@@ -4,8 +4,8 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use gateway::http::UnauthenticatedMarker;
-use gateway::{AcmeProblem, AcmeResource, BodyError, GatewayError, Jws, JwsError};
-use pipeline::Error;
+use gateway::{AcmeResource, BodyError, GatewayError, Jws, JwsError};
+use pipeline::{AcmeProblem, Error};
 use serde_json::{Value, json};
 
 const BAD_ALGORITHM: &str = "badSignatureAlgorithm";
@@ -174,9 +174,9 @@ mod tests {
         let service = GatewayError::Service;
         let field = |name: &str| service(Error::invalid_field(name, "wrong"));
         for (error, status, kind) in [
-            (field("badNonce"), 400, "badNonce"),
-            (field("badCSR"), 400, "badCSR"),
-            (field("orderNotReady"), 403, "orderNotReady"),
+            (service(AcmeProblem::BadNonce.error("wrong")), 400, "badNonce"),
+            (service(AcmeProblem::BadCsr.error("wrong")), 400, "badCSR"),
+            (service(AcmeProblem::OrderNotReady.error("wrong")), 403, "orderNotReady"),
             (field("ttl"), 400, "malformed"),
             (service(Error::Unauthenticated), 401, "unauthorized"),
             (service(Error::Forbidden), 403, "unauthorized"),

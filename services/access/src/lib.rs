@@ -11,6 +11,7 @@
 mod analysis;
 mod background;
 mod bindings;
+pub mod certificate_requesters;
 mod credentials;
 mod escalation;
 mod grants;
@@ -19,7 +20,6 @@ pub mod messages;
 mod metrics;
 mod namespaces;
 mod policies;
-mod profiles;
 mod render;
 mod service;
 mod validate;

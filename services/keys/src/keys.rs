@@ -1,7 +1,7 @@
 //! The key service, and the key lookups that its operations share.
 
 mod access_keys;
-mod authorities;
+mod ca_keys;
 mod check;
 mod lineage;
 mod management;
@@ -22,10 +22,6 @@ use crate::cache::{CacheOptions, KeyCache};
 use crate::decrypt_failures::DecryptFailures;
 use crate::index::KeyIndex;
 
-pub use authorities::acme::jws::{AcmeResource, Jws, JwsError};
-pub use authorities::acme::nonce::new_nonce;
-pub use authorities::acme::{AcmeObject, AcmeProblem};
-pub use authorities::issue::{CertificateOrder, SubjectKey};
 pub use management::aliases::AliasCondition;
 pub use management::change::CompromiseReport;
 pub use management::create::NewKey;
@@ -65,7 +61,6 @@ pub struct KeyService {
     cache: Arc<KeyCache>,
     index: Arc<KeyIndex>,
     decrypt_failures: Arc<DecryptFailures>,
-    authorities: Arc<authorities::Shared>,
 }
 
 impl KeyService {
@@ -90,7 +85,6 @@ impl KeyService {
             cache,
             index,
             decrypt_failures: Arc::default(),
-            authorities: Arc::default(),
         }
     }
 }

@@ -32,6 +32,7 @@ const SERVICES: &[&str] = &[
     "services/access",
     "services/approvals",
     "services/audit",
+    "services/certificates",
     "services/cluster",
     "services/keys",
 ];

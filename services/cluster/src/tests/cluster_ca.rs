@@ -11,7 +11,7 @@ const MONTH: u64 = 30 * 86_400_000;
 impl TestCluster {
     async fn trusted(&self) -> Vec<String> {
         self.leader()
-            .authorities
+            .cluster_ca
             .show(&mut self.request_context(Action::ShowClusterCa))
             .await
             .unwrap()
@@ -85,13 +85,13 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
     let soon = Span(3_000);
     cluster
         .leader()
-        .authorities
+        .cluster_ca
         .rotate(&mut cluster.request_context(Action::RotateClusterCa), soon)
         .await
         .unwrap();
     let twice = cluster
         .leader()
-        .authorities
+        .cluster_ca
         .rotate(&mut cluster.request_context(Action::RotateClusterCa), soon)
         .await;
     assert!(matches!(twice, Err(Error::WrongState(_))), "{twice:?}");
@@ -108,7 +108,7 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
     );
     let view = cluster
         .leader()
-        .authorities
+        .cluster_ca
         .show(&mut cluster.request_context(Action::ShowClusterCa))
         .await
         .unwrap()
@@ -117,14 +117,14 @@ async fn ca_rotation_overlaps_trust_in_both_cas() {
 
     cluster
         .leader()
-        .authorities
+        .cluster_ca
         .drop_former(&mut cluster.request_context(Action::DropFormerClusterCa))
         .await
         .unwrap();
     assert_eq!(cluster.trusted().await, std::slice::from_ref(next));
     cluster
         .leader()
-        .authorities
+        .cluster_ca
         .rotate(&mut cluster.request_context(Action::RotateClusterCa), Span(0))
         .await
         .unwrap();

@@ -3,42 +3,26 @@
 use std::thread;
 
 use gateway::{ClusterSettingsPatch, FetchOptions, NewKey, SignItem, TransitConfig, requests};
-use model::view;
 use model_types::{Algorithm, Export, Namespace, Operation, Purpose, Version};
-use service_fixture::{Outcome, TestNode, first_page, key_name, name, new_key, wait_until};
-use values::certificates::{CreateCa, RollOverCa};
+use service_fixture::{Outcome, TestNode, first_page, key_name, new_key};
 
-use crate::authorities::{create_ca, sign_one};
 use crate::import_export::{export_request, exporter};
 use crate::staging::published_key;
 use crate::support::KeyRequests;
 use crate::uses::{process, protect, sign_item};
-
-/// Runs `request`, and reports a backup once it has added material.
-fn with_backup<T>(node: &TestNode, request: impl FnOnce() -> T) -> T {
-    let is_pending =
-        || !node.replica().read(|view| view::is_released_through(view, u64::MAX)).unwrap();
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            wait_until("material is pending", &is_pending);
-            node.report_backup();
-        });
-        request()
-    })
-}
 
 #[test]
 fn a_change_waits_for_the_backup_and_shows_its_result() {
     let node = TestNode::start();
     node.require_backup_before_use();
     let root = node.root();
-    let created = with_backup(&node, || root.create_key(new_key("k"))).unwrap();
+    let created = node.with_backup(|| root.create_key(new_key("k"))).unwrap();
     assert_eq!(created.backed_up, Some(true));
     let repeatable = root.if_match(created.key.revision.0).with_idempotency_key("once", "rotate");
-    let rotated = with_backup(&node, || repeatable.rotate("k")).unwrap();
+    let rotated = node.with_backup(|| repeatable.rotate("k")).unwrap();
     assert_eq!((rotated.key.primary, rotated.backed_up), (Version(2), Some(true)));
     assert_eq!(root.encrypt("k").unwrap().version, Version(2));
-    with_backup(&node, || root.if_match(rotated.key.revision.0).rotate("k")).unwrap();
+    node.with_backup(|| root.if_match(rotated.key.revision.0).rotate("k")).unwrap();
     assert_eq!(repeatable.rotate("k").unwrap().key, rotated.key);
 }
 
@@ -146,38 +130,4 @@ fn a_minimum_version_revokes_the_old_primary_without_a_backup() {
     protect(&root, &key).assert_code("not_backed_up");
     node.report_backup();
     assert_eq!(protect(&root, &key).unwrap().version, Version(2));
-}
-
-#[test]
-fn a_late_ca_key_shows_no_certificate_or_request() {
-    let node = TestNode::start();
-    node.require_backup_before_use();
-    let root = with_backup(&node, || create_ca(&node));
-    let old_chain = sign_one(&root).unwrap().chain;
-    let new =
-        |ca: &str| CreateCa { name: ca.into(), subject: "CN=B".into(), ..CreateCa::default() };
-    let create = |new| root.send(&requests::CreateCa { new });
-    thread::scope(|scope| {
-        scope.spawn(|| assert_eq!(create(new("root")).unwrap().value.chain, None));
-        scope.spawn(|| create(CreateCa { external: true, ..new("external") }).unwrap());
-        let rollover = requests::RollOverCa { ca: name("a"), options: RollOverCa { ttl: None } };
-        let ca = root.send(&rollover).unwrap().value;
-        assert_eq!((ca.version, ca.backed_up), (1, Some(false)));
-    });
-    let namespace = &Namespace::default();
-    let check = |code, chains| {
-        node.keys().ca_chain(namespace, &name("root"), None).assert_code(code);
-        node.keys().ca_chain(namespace, &name("a"), Some(Version(2))).assert_code(code);
-        root.send(&requests::ShowCaCsr { ca: name("external") }).assert_code(code);
-        let list = requests::ListCertificates { name: key_name("ca-a"), page: first_page(9) };
-        assert_eq!(root.send(&list).unwrap().value.0.len(), chains);
-    };
-    check("not_backed_up", 1);
-    node.block_on(node.keys().revocation_list((namespace, &name("root")), None))
-        .assert_code("not_backed_up");
-    create(CreateCa { parent: Some("root".into()), ..new("child") }).assert_code("not_backed_up");
-    assert_eq!(sign_one(&root).unwrap().chain, old_chain);
-    node.report_backup();
-    check("ok", 2);
-    assert_ne!(sign_one(&root).unwrap().chain, old_chain);
 }

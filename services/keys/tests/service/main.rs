@@ -1,6 +1,5 @@
 //! The key service on an in-process node: each test sends typed requests and checks the responses.
 
-mod authorities;
 mod backup_before_use;
 mod dates;
 mod error_details;

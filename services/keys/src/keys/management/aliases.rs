@@ -9,7 +9,7 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::change::{handle_rejection, target, typed_response};
+use super::change::{target, typed_response};
 use crate::keys::{KeyService, load_key};
 
 /// What must be true of an alias before it is stored.
@@ -59,7 +59,7 @@ impl KeyService {
         let change = PutAlias { target: target(request, key), name: name.into(), previous };
         let response = match self.requests.propose(request, permit, change).await? {
             Ok(response) => response,
-            Err(reject) => return Err(handle_rejection(request, reject)),
+            Err(reject) => return Err(request.handle_rejection(reject)),
         };
         Ok(ChangeResponse { revision: None, ..response }.map(
             |Key { name: key, id, updated_at, .. }| {

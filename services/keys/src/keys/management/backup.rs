@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use wrapping::{KeyBinding, internal};
 use zeroize::Zeroizing;
 
-use super::change::{at_revision, handle_rejection};
+use super::change::at_revision;
 use super::transit::require_on_key;
 use crate::keys::lineage::LineageKey;
 use crate::keys::operations::export::{ExportProtection, check_export};
@@ -231,7 +231,7 @@ impl KeyService {
         };
         match proposed {
             Ok(response) => self.changed_key(response),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 

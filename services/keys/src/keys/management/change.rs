@@ -225,7 +225,7 @@ impl KeyService {
         let (permit, _) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
         let change = AnyKeyChange(change(target(request, name)));
         match self.requests.propose(request, permit, change).await? {
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
             Ok(response) => Ok(response),
         }
     }
@@ -277,19 +277,6 @@ pub(crate) fn target(request: &RequestContext, name: &KeyName) -> KeyChangeTarge
         namespace: request.namespace.clone(),
         name: name.clone(),
         revision: request.expected_revision(),
-    }
-}
-
-/// Converts the state machine's rejection of a key change into an error. The error triggers a retry
-/// if the cause was only a concurrent key rotation, a concurrent KEK rotation, or an update after
-/// which the caller's `If-Match` condition still holds.
-pub(crate) fn handle_rejection(request: &mut RequestContext, reject: Reject) -> Error {
-    if let Reject::RevisionMismatch { current } = reject {
-        request.revision_mismatch(current)
-    } else if matches!(reject, Reject::StaleEpoch { .. } | Reject::StaleVersion { .. }) {
-        request.stale_input()
-    } else {
-        reject.into()
     }
 }
 

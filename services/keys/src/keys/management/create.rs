@@ -13,7 +13,6 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use wrapping::KeyBinding;
 
-use super::change::handle_rejection;
 use crate::keys::{KeyDetails, KeyService, check};
 
 /// The parameters of a key to create.
@@ -123,7 +122,7 @@ impl KeyService {
         };
         match proposed {
             Ok(response) => self.changed_key(response),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 

@@ -9,7 +9,7 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use wrapping::KeyBinding;
 
-use super::change::{handle_rejection, target};
+use super::change::target;
 use crate::keys::{KeyDetails, KeyService, NewKey, load_key};
 
 /// How many key versions are read at a time when searching for a matching fingerprint.
@@ -83,7 +83,7 @@ impl KeyService {
             Ok(response) => {
                 ChangeResponse { revision: None, ..response }.try_map(|it| self.parameters(&it))
             }
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 
@@ -140,7 +140,7 @@ impl KeyService {
         };
         match self.requests.propose(request, permit, change).await? {
             Ok(response) => self.changed_key(response),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 

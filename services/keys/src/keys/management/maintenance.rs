@@ -28,12 +28,7 @@ impl KeyService {
     /// keys.
     pub async fn run_maintenance(self) {
         let eviction = cache::run_eviction(&self.cache, &self.local, &self.unwrapper);
-        tokio::join!(
-            eviction,
-            self.run_rotations(),
-            self.run_revocation_lists(),
-            self.index.run_updates()
-        );
+        tokio::join!(eviction, self.run_rotations(), self.index.run_updates());
     }
 
     async fn run_rotations(&self) {
@@ -45,7 +40,7 @@ impl KeyService {
                     tracing::debug!(%error, "cannot create the lineage key yet");
                 }
                 while self.rotate_due_keys().await == ROTATION_BATCH_SIZE {}
-                let now = self.committable_time();
+                let now = self.local.committable_time();
                 if now.0.abs_diff(staged_at.0) >= STAGING_INTERVAL.0 {
                     staged_at = now;
                     if let Err(error) = self.stage_upcoming(now).await {
@@ -54,12 +49,6 @@ impl KeyService {
                 }
             }
         }
-    }
-
-    /// This node's time, capped at the latest timestamp that the state machine would accept.
-    pub(crate) fn committable_time(&self) -> Time {
-        let log_time = self.local.read(|view| view::now(view)).unwrap_or_default();
-        self.local.now().min(log_time.plus(model::CLOCK_JUMP_MAX))
     }
 
     /// Adds the next version of each published key that rotates soon, so that it appears in the
@@ -106,7 +95,7 @@ impl KeyService {
 
     /// Rotates one batch of keys that are due, and returns how many were rotated.
     async fn rotate_due_keys(&self) -> usize {
-        let now = self.committable_time();
+        let now = self.local.committable_time();
         let keys = self
             .local
             .read(|view| view::rotations_due(view, now, ROTATION_BATCH_SIZE))

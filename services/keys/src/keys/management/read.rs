@@ -64,7 +64,7 @@ impl KeyDetails {
         let aliases = view::alias_names(records, key.id)?;
         let tags = view::tags(records, key.id)?;
         let warnings = Vec::new();
-        let backed_up = backup_status(records, view::key_awaits_backup(records, key.id)?)?;
+        let backed_up = view::backup_status(records, view::key_awaits_backup(records, key.id)?)?;
         Ok(Self {
             key,
             usage,
@@ -136,7 +136,7 @@ impl KeyService {
                 let usage = view::usage(authz, key.id, version.version)?;
                 let is_automatic = view::is_automatic_version(authz, key.id, version.version)?;
                 Ok(VersionDetails {
-                    backed_up: backup_status(authz, version.awaits_backup.is_some())?,
+                    backed_up: view::backup_status(authz, version.awaits_backup.is_some())?,
                     version: version.without_material(),
                     usage,
                     exposed_at,
@@ -161,20 +161,12 @@ impl KeyService {
     ) -> Result<ChangeResponse<VersionDetails>, Error> {
         response.try_map(|(key, version)| {
             let usage = self.local.read(|view| view::usage(view, key, version.version))?;
-            let backed_up =
-                self.local.read(|view| backup_status(view, version.awaits_backup.is_some()))?;
+            let backed_up = self
+                .local
+                .read(|view| view::backup_status(view, version.awaits_backup.is_some()))?;
             Ok(VersionDetails { version, usage, exposed_at: None, is_automatic: false, backed_up })
         })
     }
-}
-
-/// Returns the `backed_up` field of a response. Without `backup_before_use`, the cluster does not
-/// track which material is backed up.
-pub(crate) fn backup_status(
-    records: &dyn Records,
-    is_pending: bool,
-) -> Result<Option<bool>, Error> {
-    Ok((is_pending || view::backup_before_use(records)?).then_some(!is_pending))
 }
 
 pub(crate) fn version_after(page: &Page) -> Result<Option<Version>, Error> {

@@ -7,7 +7,7 @@ use pipeline::{
 };
 use wrapping::KeyBinding;
 
-use super::change::{AnyKeyChange, handle_rejection, target, typed_response};
+use super::change::{AnyKeyChange, target, typed_response};
 use crate::keys::{KeyDetails, KeyService, load_key};
 
 impl KeyService {
@@ -57,7 +57,7 @@ impl KeyService {
         let rotation = RotateKey { target: target(request, name), from: key.latest(), wrapped };
         match self.requests.propose(request, permit, AnyKeyChange(change(rotation))).await? {
             Ok(response) => self.changed_key(typed_response(response)?),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 

@@ -11,7 +11,7 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::change::{handle_rejection, typed_response};
+use super::change::typed_response;
 use crate::keys::{KeyDetails, KeyService, NewKey, check};
 
 /// A key to create whose name is its id, written as a UUID.
@@ -76,7 +76,7 @@ impl KeyService {
             .await?
         {
             Ok(response) => self.changed_key(response),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 }

@@ -12,7 +12,7 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::change::{at_revision, handle_rejection, target};
+use super::change::{at_revision, target};
 use super::rotate::random_mac_key;
 use super::transit_import::WrappedImport;
 use crate::keys::operations::restrictions::export_limit;
@@ -219,7 +219,7 @@ impl KeyService {
         change: PutTransitKey,
     ) -> Result<ChangeResponse<Key>, Error> {
         let proposed = self.requests.propose(request, permit, change).await?;
-        proposed.map_err(|reject| handle_rejection(request, reject))
+        proposed.map_err(|reject| request.handle_rejection(reject))
     }
 }
 

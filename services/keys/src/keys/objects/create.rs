@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use wrapping::{KeyBinding, internal};
 
 use super::attributes::require_revocation;
-use crate::keys::management::change::handle_rejection;
 use crate::keys::{KeyService, check};
 
 /// Everything about a new KMIP object except its material.
@@ -105,7 +104,7 @@ impl KeyService {
         let change = CreateObject { object: build(object, id, name, material).await?, public };
         match self.requests.propose(request, permit, change).await? {
             Ok(created) => Ok(created.map(|key| (key.id, is_pair.then(|| public_id(key.id))))),
-            Err(reject) => Err(handle_rejection(request, reject)),
+            Err(reject) => Err(request.handle_rejection(reject)),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use model::{WrappedMaterial, view};
+use model::{KeyVersion, WrappedMaterial, view};
 use model_types::{KeyId, Protection, Purpose, Version};
 use pipeline::{Error, Permit, UnwrapsKeys};
 use tokio::time::Instant;
@@ -33,14 +33,16 @@ impl KeyService {
     }
 
     /// Unwraps a CA's key without a permit. Use it only for a result that a commit releases.
-    pub(crate) async fn ca_material(
+    pub async fn ca_material(
         &self,
-        usable: &UsableVersion,
+        key: Arc<model::Key>,
+        stored: KeyVersion,
         deadline: Instant,
     ) -> Result<Arc<Key>, Error> {
-        if usable.key.purpose != Purpose::CertificateAuthority {
+        if key.purpose != Purpose::CertificateAuthority {
             return Err(Error::Internal("the key does not belong to a CA".into()));
         }
+        let usable = &UsableVersion::new(key, stored)?;
         KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }.material(usable).await
     }
 }

@@ -121,11 +121,6 @@ impl<'a> VersionFinder<'a> {
         self.versions(key, key_use, VersionSelector::default()).map(drop)
     }
 
-    /// Returns the primary version without checking a permission.
-    pub(crate) fn primary(&self, key: &Arc<Key>, key_use: KeyUse) -> Result<UsableVersion, Error> {
-        Ok(self.load_candidates(key, key_use, VersionSelector::default())?[0].clone())
-    }
-
     fn versions(
         &self,
         key: &Arc<Key>,

@@ -6,11 +6,11 @@ use model_types::{Name, Serial};
 use pipeline::{AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext};
 use values::certificates as messages;
 
-use super::load_ca;
-use super::signer::first_certificate;
-use crate::keys::KeyService;
+use crate::CertificateService;
+use crate::service::load_ca;
+use crate::signer::first_certificate;
 
-impl KeyService {
+impl CertificateService {
     pub async fn revoke_issued(
         &self,
         request: &mut RequestContext,
@@ -71,7 +71,7 @@ fn find_serial(
 }
 
 /// Parses the first certificate of `der`, if one of the CA's keys has signed it.
-pub(super) fn find_issued(
+pub(crate) fn find_issued(
     records: &dyn Records,
     ca: &CertificateAuthority,
     der: &[u8],

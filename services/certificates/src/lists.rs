@@ -12,9 +12,9 @@ use pipeline::Error;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::signer::first_certificate;
-use super::{check_backed_up, enabled_version, load_ca, load_ca_key};
-use crate::keys::{KeyService, check};
+use crate::CertificateService;
+use crate::service::{check_backed_up, enabled_version, load_ca, load_ca_key};
+use crate::signer::first_certificate;
 
 const VALIDITY: Span = Span::from_hours(24);
 /// A CRL is renewed after half of its validity, so the cluster can be down for the other half before
@@ -31,7 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const REMOVALS_MAX: usize = 1_000;
 
 /// The newest list of each key version that has been fetched from this node, with its number.
-pub(super) type ListCache = Mutex<BTreeMap<(KeyId, Version), (u64, Arc<[u8]>)>>;
+pub(crate) type ListCache = Mutex<BTreeMap<(KeyId, Version), (u64, Arc<[u8]>)>>;
 
 /// The state from which a CRL is encoded, except for its number and dates.
 struct ListSource {
@@ -65,16 +65,17 @@ impl ListSource {
             validity: list.this_update.0 / 1_000..list.next_update.0 / 1_000,
             entries: &entries,
         };
-        list.encode().map_err(check::crypto_error)
+        list.encode().map_err(wrapping::internal)
     }
 }
 
-impl KeyService {
+impl CertificateService {
     /// Returns a list in DER that has every revocation in this node's state. The caller must have
     /// caught up with the leader.
     pub async fn revocation_list(
         &self,
-        (namespace, name): (&Namespace, &Name),
+        namespace: &Namespace,
+        name: &Name,
         version: Option<Version>,
     ) -> Result<Arc<[u8]>, Error> {
         let (id, needed) = self.local.read(|view| {
@@ -105,7 +106,7 @@ impl KeyService {
     /// Returns the list with this number, or a newer one.
     async fn assembled_list(&self, id: (KeyId, Version), number: u64) -> Result<Arc<[u8]>, Error> {
         // Holding the lock makes concurrent fetches share the work.
-        let mut cache = self.authorities.lists.lock().await;
+        let mut cache = self.lists.lock().await;
         if let Some((_, der)) = cache.get(&id).filter(|(cached, _)| *cached >= number) {
             return Ok(Arc::clone(der));
         }
@@ -117,18 +118,19 @@ impl KeyService {
             return Err(Error::HsmUnavailable);
         }
         let der = RevocationList::assemble(source.algorithm, &encoded, &list.signature);
-        let der: Arc<[u8]> = der.map_err(check::crypto_error)?.into();
+        let der: Arc<[u8]> = der.map_err(wrapping::internal)?.into();
         cache.insert(id, (list.number, Arc::clone(&der)));
         Ok(der)
     }
 
-    pub(crate) async fn run_revocation_lists(&self) {
+    /// Signs the lists that are due, while this node leads.
+    pub async fn run_revocation_lists(self) {
         loop {
             pipeline::next_poll(POLL_INTERVAL).await;
             if !self.local.is_leader() || !self.unwrapper.can_unwrap() {
                 continue;
             }
-            let now = self.committable_time();
+            let now = self.local.committable_time();
             let keys = self.local.read(|view| view::issuing_keys(view, &[])).unwrap_or_default();
             let mut has_failed = false;
             for issuing in keys.iter().filter(|issuing| is_due(issuing, now)) {
@@ -145,16 +147,16 @@ impl KeyService {
 
     async fn publish_list(&self, id @ (_, version): (KeyId, Version)) -> Result<(), Error> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
-        let usable = match self.local.read(|view| enabled_version(view, id)) {
-            Ok(Some(usable)) => usable,
+        let signer = match self.local.read(|view| enabled_version(view, id)) {
+            Ok(Some(signer)) => signer,
             Ok(None) | Err(Error::NotBackedUp) => return Ok(()),
             Err(error) => return Err(error),
         };
-        let material = self.ca_material(&usable, deadline).await?;
+        let material = self.keys.unwrap(&signer, deadline).await?;
         let (mut source, ca, log_time) = self.local.read(|view| {
             Ok::<_, Error>((
                 ListSource::load(view, id)?,
-                view::ca_of(view, &usable.key)?,
+                view::ca_of(view, &signer.key)?,
                 view::now(view)?,
             ))
         })?;
@@ -168,7 +170,7 @@ impl KeyService {
             !is_removed
         });
         let previous = previous.map(|list| list.number);
-        let now = self.committable_time().max(log_time);
+        let now = self.local.committable_time().max(log_time);
         let mut list = SignedList {
             // CRL numbers must increase even after a restore of an older state, so they are based on
             // the time.
@@ -181,7 +183,7 @@ impl KeyService {
         };
         let encoded = source.encode(&list)?;
         list.digest = crypto::sha256(&encoded);
-        list.signature = RevocationList::sign(&material, &encoded).map_err(check::crypto_error)?;
+        list.signature = RevocationList::sign(&material, &encoded).map_err(wrapping::internal)?;
         let ca = CaName { namespace: ca.namespace, name: ca.name };
         self.system.commit(PublishCrl { ca, version, previous, list, removed }, deadline).await
     }

@@ -10,13 +10,11 @@ use serde::Deserialize;
 
 use super::jws::Jws;
 use super::{AcmeObject, AcmeProblem, decode, parse_payload};
-use crate::keys::KeyService;
-use crate::keys::authorities::issue::{
-    CheckedOrder, certificate_details, chain_pem, profile_details,
-};
-use crate::keys::authorities::load_ca;
-use crate::keys::authorities::profile::{Names, check_ttl};
-use crate::keys::authorities::signer::Signer;
+use crate::issue::{CheckedOrder, certificate_details, chain_pem, profile_details};
+use crate::names::{Names, check_ttl};
+use crate::service::load_ca;
+use crate::signer::Signer;
+use crate::{CaKeys, CertificateService, ProfilePath};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,7 +35,7 @@ struct Finalization {
     csr: String,
 }
 
-impl KeyService {
+impl CertificateService {
     pub(super) async fn new_acme_order(
         &self,
         request: &mut RequestContext,
@@ -57,7 +55,7 @@ impl KeyService {
         // A retry on another leader must find the same order.
         let id = TokenId(request.operation.0);
         let read = |authz: &AuthorizationContext<'_>| {
-            let (_, profile) = authorize(authz, binding)?;
+            let (_, profile) = authorize(&*self.keys, authz, binding)?;
             if not_before.is_some_and(|start| start.0 > authz.now().plus(Span(60_000)).0) {
                 return Err(AcmeProblem::Malformed.error("`notBefore` must not be in the future"));
             }
@@ -76,10 +74,12 @@ impl KeyService {
     pub(super) async fn finalize_acme_order(
         &self,
         request: &mut RequestContext,
-        (binding, id): (&AcmeBinding, TokenId),
+        binding: &AcmeBinding,
+        id: TokenId,
         jws: &Jws,
     ) -> Result<AcmeObject, Error> {
-        request.progress.audit_details = profile_details(&binding.ca, &binding.profile);
+        request.progress.audit_details =
+            profile_details(ProfilePath { ca: &binding.ca, profile: &binding.profile });
         let bad_request = |reason: &dyn std::fmt::Display| {
             AcmeProblem::BadCsr.error(format!("`csr` cannot be used: {reason}"))
         };
@@ -101,7 +101,7 @@ impl KeyService {
         if binding.account == model::AcmeAccount::Valid(key.spki()) {
             return Err(bad_request(&"it must not have the account's key"));
         }
-        let read = |authz: &AuthorizationContext<'_>| authorize(authz, binding);
+        let read = |authz: &AuthorizationContext<'_>| authorize(&*self.keys, authz, binding);
         let (permit, (signer, profile)) =
             self.requests.decide_change::<UseAcme, _>(request, read).await?;
         // The profile may have changed since the order was made.
@@ -113,14 +113,14 @@ impl KeyService {
         let names =
             names.ok_or_else(|| bad_request(&"it must have exactly the names of the order"))?;
         let checked = CheckedOrder { key, names, ttl: check_ttl(&profile, order.ttl)? };
-        let material = self.ca_material(&signer.usable, request.deadline).await?;
-        let signed = self.sign_order((&signer, &material), &profile, &checked)?;
+        let material = self.keys.unwrap(&signer.version, request.deadline).await?;
+        let signed = self.sign_order(&signer, &material, &profile, &checked)?;
         request.progress.audit_details.extend(certificate_details(&signed, &checked.names));
         let change = FinalizeAcmeOrder {
             ca: CaName { namespace: binding.namespace.clone(), name: binding.ca.clone() },
             binding: binding.id,
             id,
-            signer: signer.usable.id(),
+            signer: signer.version.id(),
             certificate: signed.der,
         };
         self.requests.commit(request, permit, change).await?;
@@ -155,13 +155,14 @@ impl KeyService {
 }
 
 fn authorize(
+    keys: &dyn CaKeys,
     authz: &AuthorizationContext<'_>,
     binding: &AcmeBinding,
 ) -> Result<(Signer, CertificateProfile), Error> {
     authz.require_unforbidden(Right::SignCertificate)?;
     let ca = load_ca(authz, &binding.namespace, &binding.ca)?;
     let profile = view::profile(authz, ca.key, &binding.profile)?.ok_or(Error::Unauthenticated)?;
-    Ok((Signer::load(authz, ca)?, profile))
+    Ok((Signer::load(keys, authz, ca)?, profile))
 }
 
 /// Fails unless both the binding and its profile allow every name.

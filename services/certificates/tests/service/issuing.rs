@@ -272,7 +272,7 @@ fn an_admin_cannot_give_themselves_certificates() {
 fn a_revocation_stays_until_one_list_after_its_expiry() {
     let node = TestNode::start();
     let root = create_ca(&node);
-    node.start_key_maintenance();
+    node.start_revocation_lists();
     let revoke = || {
         let serial = sign_one(&root).unwrap().serial;
         let revocation = RevokeIssued { serial: Some(serial.clone()), ..RevokeIssued::default() };
@@ -280,8 +280,11 @@ fn a_revocation_stays_until_one_list_after_its_expiry() {
         Serial::parse(&serial).unwrap()
     };
     let is_listed = |serial: Serial| {
-        let list =
-            node.block_on(node.keys().revocation_list((&Namespace::default(), &name("a")), None));
+        let list = node.block_on(node.certificates().revocation_list(
+            &Namespace::default(),
+            &name("a"),
+            None,
+        ));
         contains(&list.unwrap(), serial.as_bytes())
     };
     let first = revoke();

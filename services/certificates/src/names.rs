@@ -7,15 +7,15 @@ use pipeline::{Caller, Error};
 
 /// The names of a certificate, in canonical form.
 #[derive(Debug, PartialEq)]
-pub(super) struct Names {
-    pub(super) common_name: Option<SubjectName>,
+pub(crate) struct Names {
+    pub(crate) common_name: Option<SubjectName>,
     /// Includes the common name, and has no duplicates.
-    pub(super) all: Vec<SubjectName>,
+    pub(crate) all: Vec<SubjectName>,
 }
 
 impl Names {
     /// Fails unless the profile allows every name, those of the subject included.
-    pub(super) fn check(
+    pub(crate) fn check(
         profile: &CertificateProfile,
         requested: &[RequestedName],
     ) -> Result<Self, Error> {
@@ -62,13 +62,13 @@ impl Names {
     }
 
     /// The names as the audit log has them. No name contains a comma.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         self.all.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
 }
 
 /// Returns the certificate's lifetime.
-pub(super) fn check_ttl(profile: &CertificateProfile, ttl: Option<Span>) -> Result<Span, Error> {
+pub(crate) fn check_ttl(profile: &CertificateProfile, ttl: Option<Span>) -> Result<Span, Error> {
     match ttl.unwrap_or(profile.max_ttl) {
         Span(..1_000) => Err(Error::invalid_field("ttl", "`ttl` must be at least 1s")),
         ttl if ttl > profile.max_ttl => {
@@ -80,7 +80,7 @@ pub(super) fn check_ttl(profile: &CertificateProfile, ttl: Option<Span>) -> Resu
 
 /// Whether the profile lists the caller. For a child token it must list the parents too, because a
 /// child never has more access than they have.
-pub(super) fn is_requester(profile: &CertificateProfile, caller: &Caller) -> bool {
+pub(crate) fn is_requester(profile: &CertificateProfile, caller: &Caller) -> bool {
     let is_listed = |caller: &Caller| {
         profile.requesters.iter().any(|requester| match requester {
             RoleHolder::Principal(principal) => *principal == caller.principal,

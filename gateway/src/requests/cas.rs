@@ -1,7 +1,7 @@
 //! Requests to certificate authorities (CAs). A CA's permissions are those on its key.
 
 use access_service::ListPage;
-use key_service::{AcmeObject, CertificateOrder};
+use certificate_service::{AcmeObject, CertificateOrder, ProfilePath};
 use model_types::{Algorithm, Export, MachineId, Name, Purpose, ca_key_name};
 use pipeline::{
     ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
@@ -17,64 +17,72 @@ requests! {
 
     /// Creates a CA and its key.
     CreateCa { new: messages::CreateCa } -> ChangeResponse<messages::CertificateAuthority>,
-        on new_ca_attributes(&request.new), services.keys.create_ca(context, &request.new);
+        on new_ca_attributes(&request.new), services.certificates.create_ca(context, &request.new);
 
     /// Lists the CAs of a namespace.
     ListCas { page: Page } -> ListPage<messages::CertificateAuthority>,
-        on RequestTarget::Namespace, services.keys.list_cas(context, &request.page);
+        on RequestTarget::Namespace, services.certificates.list_cas(context, &request.page);
 
     /// Reads a CA.
     ShowCertificateAuthority { ca: Name } -> ReadResponse<messages::CertificateAuthority>,
-        on &ca_key_name(&request.ca), services.keys.show_ca(context, &request.ca);
+        on &ca_key_name(&request.ca), services.certificates.show_ca(context, &request.ca);
 
     /// Reads the certificate request of a CA's newest key.
     ShowCaCsr { ca: Name } -> ReadResponse<messages::CaCsr>,
-        on &ca_key_name(&request.ca), services.keys.ca_csr(context, &request.ca);
+        on &ca_key_name(&request.ca), services.certificates.ca_csr(context, &request.ca);
 
     /// Stores the certificate that an external CA has issued.
     SetCaCertificate { ca: Name, new: messages::SetCaCertificate }
         -> ChangeResponse<messages::CertificateAuthority>,
         on &ca_key_name(&request.ca),
-        services.keys.set_ca_certificate(context, &request.ca, &request.new);
+        services.certificates.set_ca_certificate(context, &request.ca, &request.new);
 
     /// Gives a CA a new key.
     RollOverCa { ca: Name, options: messages::RollOverCa }
         -> ChangeResponse<messages::CertificateAuthority>,
         on &ca_key_name(&request.ca),
-        services.keys.roll_over_ca(context, &request.ca, request.options);
+        services.certificates.roll_over_ca(context, &request.ca, request.options);
 
     /// Creates or replaces a profile.
     PutProfile { ca: Name, profile: Name, new: messages::PutProfile }
         -> ChangeResponse<messages::Profile>,
         on &ca_key_name(&request.ca),
-        services.access.put_profile(context, (&request.ca, &request.profile), &request.new);
+        services.certificates.put_profile(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile }, &request.new,
+        );
 
     /// Lists the profiles of a CA.
     ListProfiles { ca: Name, page: Page } -> ListPage<messages::Profile>,
         on &ca_key_name(&request.ca),
-        services.access.list_profiles(context, &request.ca, &request.page);
+        services.certificates.list_profiles(context, &request.ca, &request.page);
 
     /// Reads a profile.
     ShowProfile { ca: Name, profile: Name } -> ReadResponse<messages::Profile>,
         on &ca_key_name(&request.ca),
-        services.access.show_profile(context, (&request.ca, &request.profile));
+        services.certificates.show_profile(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile },
+        );
 
     /// Deletes a profile and its ACME bindings.
     DeleteProfile { ca: Name, profile: Name } -> ChangeResponse<()>,
         on &ca_key_name(&request.ca),
-        services.access.delete_profile(context, (&request.ca, &request.profile));
+        services.certificates.delete_profile(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile },
+        );
 
     /// Issues a certificate under a profile.
     IssueCertificate { ca: Name, profile: Name, order: CertificateOrder }
         -> messages::IssuedCertificate,
         on &ca_key_name(&request.ca),
-        services.keys.issue_certificate(context, (&request.ca, &request.profile), &request.order);
+        services.certificates.issue_certificate(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile }, &request.order,
+        );
 
     /// Revokes a certificate that a CA has issued.
     RevokeIssued { ca: Name, revocation: messages::RevokeIssued }
         -> ChangeResponse<messages::RevokedCertificate>,
         on &ca_key_name(&request.ca),
-        services.keys.revoke_issued(context, &request.ca, &request.revocation);
+        services.certificates.revoke_issued(context, &request.ca, &request.revocation);
 
     /// Creates an ACME binding. The response has its id and its secret.
     CreateAcmeBinding { ca: Name, profile: Name, new: messages::CreateAcmeBinding }
@@ -84,32 +92,36 @@ requests! {
     /// Lists the ACME bindings of a profile.
     ListAcmeBindings { ca: Name, profile: Name, page: Page } -> ListPage<messages::AcmeBinding>,
         on &ca_key_name(&request.ca),
-        services.access.list_acme_bindings(context, (&request.ca, &request.profile), &request.page);
+        services.certificates.list_acme_bindings(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile }, &request.page,
+        );
 
     /// Deletes an ACME binding, which ends its account.
     DeleteAcmeBinding { ca: Name, profile: Name, name: Name } -> ChangeResponse<()>,
         on &ca_key_name(&request.ca),
-        services.access.delete_acme_binding(context, (&request.ca, &request.profile), &request.name);
+        services.certificates.delete_acme_binding(
+            context, ProfilePath { ca: &request.ca, profile: &request.profile }, &request.name,
+        );
 
     /// Reads an ACME account, order, authorization or certificate.
     ReadAcme { jws: String } -> (MachineId, AcmeObject),
-        on RequestTarget::Namespace, services.keys.serve_acme(context, &request.jws);
+        on RequestTarget::Namespace, services.certificates.serve_acme(context, &request.jws);
 
     /// Registers an ACME account, changes its key or deactivates it.
     ChangeAcmeAccount { jws: String } -> (MachineId, AcmeObject),
-        on RequestTarget::Namespace, services.keys.serve_acme(context, &request.jws);
+        on RequestTarget::Namespace, services.certificates.serve_acme(context, &request.jws);
 
     /// Creates an ACME order.
     CreateAcmeOrder { jws: String } -> (MachineId, AcmeObject),
-        on RequestTarget::Namespace, services.keys.serve_acme(context, &request.jws);
+        on RequestTarget::Namespace, services.certificates.serve_acme(context, &request.jws);
 
     /// Issues an ACME order's certificate.
     FinalizeAcmeOrder { jws: String } -> (MachineId, AcmeObject),
-        on RequestTarget::Namespace, services.keys.serve_acme(context, &request.jws);
+        on RequestTarget::Namespace, services.certificates.serve_acme(context, &request.jws);
 
     /// Revokes a certificate for an ACME client.
     RevokeThroughAcme { jws: String } -> (MachineId, AcmeObject),
-        on RequestTarget::Namespace, services.keys.serve_acme(context, &request.jws);
+        on RequestTarget::Namespace, services.certificates.serve_acme(context, &request.jws);
 }
 
 fn new_ca_attributes(new: &messages::CreateCa) -> RequestAttributes {
@@ -123,10 +135,13 @@ async fn create_acme_binding(
     services: &Services,
     context: &mut RequestContext,
 ) -> Result<ChangeResponse<(MachineId, SecretOutput)>, Error> {
-    let created = services.access.create_acme_binding(context, (ca, profile), new).await?;
+    let created = services
+        .certificates
+        .create_acme_binding(context, ProfilePath { ca, profile }, new)
+        .await?;
     // The binding is already committed, so an error here must not tell the caller that nothing has
     // changed.
-    let secret = services.keys.acme_binding_secret(created.value, context.deadline).await;
+    let secret = services.certificates.acme_binding_secret(created.value, context.deadline).await;
     let secret = secret.map_err(|_| Error::AlreadyDone { id: created.value.to_string() })?;
     Ok(created.map(|id| (id, SecretOutput::Plain(secret))))
 }

@@ -1,62 +1,60 @@
 //! The key version with which a CA issues, and the certificates that it signs.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use crypto::key::{Key, PublicKey};
 use crypto::x509::{self, CertificateFacts, Holder, NewCertificate};
 use model::{CertificateAuthority, view};
-use model_types::{KeyId, KeyUse, Serial, Span, Time, Version, ca_key_name};
+use model_types::{KeyId, Serial, Span, Time, Version, ca_key_name};
 use pipeline::{AuthorizationContext, Error};
 
-use crate::keys::operations::select_versions::{UsableVersion, VersionFinder};
-use crate::keys::{KeyService, check, load_shared_key};
+use crate::{CaKeyVersion, CaKeys, CertificateService};
 
 /// Certificates are backdated by up to this much, so that verifiers with slow clocks accept them.
 const BACKDATING_MAX: Span = Span(60_000);
 
 /// A CA that can issue now.
 #[derive(Debug)]
-pub(super) struct Signer {
-    pub(super) ca: CertificateAuthority,
-    pub(super) usable: UsableVersion,
+pub(crate) struct Signer {
+    pub(crate) ca: CertificateAuthority,
+    pub(crate) version: CaKeyVersion,
     /// The CA's certificate and its issuers, in DER.
-    pub(super) chain: Vec<u8>,
-    pub(super) not_after: Time,
-    pub(super) now: Time,
+    pub(crate) chain: Vec<u8>,
+    pub(crate) not_after: Time,
+    pub(crate) now: Time,
 }
 
 /// A signed certificate. It must not be returned before its audit record is committed.
 #[derive(Debug)]
-pub(super) struct Signed {
-    pub(super) der: Vec<u8>,
-    pub(super) serial: Serial,
+pub(crate) struct Signed {
+    pub(crate) der: Vec<u8>,
+    pub(crate) serial: Serial,
 }
 
 impl Signer {
-    pub(super) fn load(
+    pub(crate) fn load(
+        keys: &dyn CaKeys,
         authz: &AuthorizationContext<'_>,
         ca: CertificateAuthority,
     ) -> Result<Self, Error> {
-        let key: Arc<_> = load_shared_key(authz, &ca_key_name(&ca.name))?;
-        let usable = VersionFinder::new(authz).primary(&key, KeyUse::IssueCertificate)?;
+        let version = keys.issuing_version(authz, &ca_key_name(&ca.name))?;
+        let (key, number) = version.id();
         // Storing a certificate changes the CA's record, which is checked at commit.
         let records = &authz.untracked();
-        let not_after =
-            view::issuing_key(records, key.id, usable.version)?.and_then(|found| found.not_after);
+        let not_after = view::issuing_key(records, key, number)?.and_then(|found| found.not_after);
         let wrong_state =
             |text: &str| Error::WrongState(format!("the CA {} {text}", ca.name).into());
-        let (chain, not_after) = view::chain(records, key.id, usable.version)?
+        let (chain, not_after) = view::chain(records, key, number)?
             .zip(not_after)
             .ok_or_else(|| wrong_state("has no certificate yet: have its request signed first"))?;
         if not_after <= authz.now().plus(Span(1_000)) {
             return Err(wrong_state("has expired: roll it over to a new key"));
         }
-        Ok(Self { ca, usable, chain, not_after, now: authz.now() })
+        Ok(Self { ca, version, chain, not_after, now: authz.now() })
     }
 
     /// Fails if a certificate in the chain allows no further CA below this one.
-    pub(super) fn check_path_length(&self) -> Result<(), Error> {
+    pub(crate) fn check_path_length(&self) -> Result<(), Error> {
         let mut rest = &self.chain[..];
         let mut below = 1;
         while let Some((certificate, more)) = CertificateFacts::parse(rest) {
@@ -70,11 +68,12 @@ impl Signer {
     }
 }
 
-impl KeyService {
+impl CertificateService {
     /// Signs a certificate that expires after `ttl`, but no later than the CA's own certificate.
-    pub(super) fn sign_as(
+    pub(crate) fn sign_as(
         &self,
-        (signer, material): (&Signer, &Key),
+        signer: &Signer,
+        material: &Key,
         key: &PublicKey,
         holder: Holder<'_>,
         ttl: Span,
@@ -83,25 +82,27 @@ impl KeyService {
         let wanted = validity(signer.now, ttl);
         let validity =
             wanted.start.max(issuer.validity.start)..wanted.end.min(signer.not_after.0 / 1_000);
-        let serial = self.new_serial(signer.usable.id(), validity.end)?;
-        let list_url = self.list_url(&signer.ca, signer.usable.version);
+        let serial = self.new_serial(signer.version.id(), validity.end)?;
+        let list_url = self.list_url(&signer.ca, signer.version.stored.version);
         let new = NewCertificate { serial, key, holder, validity, list_url: list_url.as_deref() };
-        let der = x509::issue(material, Some(&issuer), &new).map_err(check::crypto_error)?;
+        let der = x509::issue(material, Some(&issuer), &new).map_err(wrapping::internal)?;
         Ok(Signed { der, serial })
     }
 
     /// Signs a root's own certificate.
-    pub(super) fn sign_root(
+    pub(crate) fn sign_root(
         &self,
-        (id, material): ((KeyId, Version), &Key),
+        id: (KeyId, Version),
+        material: &Key,
         holder: Holder<'_>,
-        (now, ttl): (Time, Span),
+        now: Time,
+        ttl: Span,
     ) -> Result<Signed, Error> {
         let validity = validity(now, ttl);
         let serial = self.new_serial(id, validity.end)?;
-        let key = &material.public().map_err(check::crypto_error)?;
+        let key = &material.public().map_err(wrapping::internal)?;
         let new = NewCertificate { serial, key, holder, validity, list_url: None };
-        Ok(Signed { der: x509::issue(material, None, &new).map_err(check::crypto_error)?, serial })
+        Ok(Signed { der: x509::issue(material, None, &new).map_err(wrapping::internal)?, serial })
     }
 
     fn new_serial(
@@ -115,7 +116,7 @@ impl KeyService {
     }
 }
 
-pub(super) fn first_certificate(chain: &[u8]) -> Result<CertificateFacts, Error> {
+pub(crate) fn first_certificate(chain: &[u8]) -> Result<CertificateFacts, Error> {
     let parsed = CertificateFacts::parse(chain).map(|(facts, _)| facts);
     parsed.ok_or_else(|| Error::Internal("a CA's certificate is damaged".into()))
 }

@@ -1,30 +1,28 @@
 //! Creates and describes CAs, and gives them new keys and certificates.
 
+use std::collections::BTreeMap;
+
 use crypto::key::Key;
 use crypto::x509::{self, CertificateFacts, Chain, Holder, Subject};
 use model::{
-    CaChain, CaCredential, CaIssuer, CaName, CertificateAuthority, CreateCa, CreateKey, Records,
-    RollOverCa, SetCaCertificate, WrappedMaterial, view,
+    CaChain, CaCredential, CaIssuer, CaName, CertificateAuthority, CreateCa, CreateKey, KeyTraits,
+    Records, RollOverCa, SetCaCertificate, WrappedMaterial, view,
 };
 use model_types::limits::SUBJECT_MAX;
 use model_types::{
-    Algorithm, Effect, KeyId, Name, Namespace, Purpose, Right, Scope, Span, Time, Version,
-    ca_key_name,
+    Algorithm, Effect, Name, Namespace, Purpose, Right, Scope, Span, Time, Version, ca_key_name,
 };
 use pipeline::{
-    AuthorizationContext, ChangeKeys, ChangeResponse, Error, Page, ReadKeys, ReadResponse,
-    RequestContext, active_epoch, paginate,
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, ErrorDetail, Page, ReadKeys,
+    ReadResponse, RequestContext, active_epoch, paginate,
 };
 use values::certificates as messages;
 use wrapping::KeyBinding;
 
-use super::issue::{chain_pem, signed_details};
-use super::signer::Signer;
-use super::{check_backed_up, load_ca, load_ca_key};
-use crate::keys::management::change::handle_rejection;
-use crate::keys::management::read::backup_status;
-use crate::keys::operations::certificates::certified_version;
-use crate::keys::{KeyService, NewKey, check, load_key};
+use crate::issue::{chain_pem, signed_details};
+use crate::service::{check_backed_up, load_ca, load_ca_key, parse_name};
+use crate::signer::Signer;
+use crate::{CaKeys, CertificateService};
 
 /// Names that a CA must not have. The Vault API serves a CA at `/v1/<name>/`, and already uses these
 /// paths.
@@ -40,7 +38,7 @@ enum Certifier {
     External,
 }
 
-impl KeyService {
+impl CertificateService {
     pub async fn create_ca(
         &self,
         request: &mut RequestContext,
@@ -48,7 +46,7 @@ impl KeyService {
     ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let (name, issuer, algorithm) = check_new_ca(new)?;
-            let certifier = find_certifier(authz, &issuer, new.ttl)?;
+            let certifier = find_certifier(&*self.keys, authz, &issuer, new.ttl)?;
             Ok((
                 name,
                 issuer,
@@ -60,21 +58,35 @@ impl KeyService {
         };
         let (permit, (name, issuer, algorithm, subject, certifier, epoch)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
-        let id = self.local.environment().random_key_id()?;
-        let new_key = NewKey {
-            description: format!("The key of the CA {name}"),
-            ..NewKey::plain(ca_key_name(&name), algorithm, Purpose::CertificateAuthority)
+        let binding = KeyBinding {
+            lineage: self.local.lineage(),
+            key: self.local.environment().random_key_id()?,
+            version: Version::FIRST,
+            algorithm,
+            purpose: Purpose::CertificateAuthority,
+            traits: KeyTraits::default(),
+            is_migrated: false,
         };
-        let key = self.build_key(&request.namespace, id, &new_key, &epoch, false).await?;
-        let binding = self.first_binding(id, &new_key);
         let (wrapped, credential) =
-            self.generate_ca_key(request, (&epoch, &binding), &subject, &certifier).await?;
+            self.generate_ca_key(request, &epoch, &binding, &subject, &certifier).await?;
+        let key = CreateKey {
+            namespace: request.namespace.clone(),
+            name: ca_key_name(&name),
+            id: binding.key,
+            algorithm,
+            purpose: binding.purpose,
+            description: format!("The key of the CA {name}"),
+            labels: BTreeMap::new(),
+            rotation_period: None,
+            traits: binding.traits,
+            deletion_protection: false,
+            wrapped,
+        };
         let ca = CaName { namespace: request.namespace.clone(), name };
-        let key = CreateKey { wrapped, ..key };
         let change =
             CreateCa { ca: ca.clone(), subject: new.subject.clone(), issuer, key, credential };
         let proposed = self.requests.propose(request, permit, change).await?;
-        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+        self.changed_ca(&ca, proposed.map_err(|reject| request.handle_rejection(reject))?)
     }
 
     pub async fn roll_over_ca(
@@ -85,21 +97,23 @@ impl KeyService {
     ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let ca = load_ca(authz, &authz.request().namespace, name)?;
-            let certifier = find_certifier(authz, &ca.issuer, options.ttl)?;
-            Ok((ca, load_key(authz, &ca_key_name(name))?, certifier, active_epoch(authz)?))
+            let certifier = find_certifier(&*self.keys, authz, &ca.issuer, options.ttl)?;
+            let key = authz.key(&ca_key_name(name))?;
+            let key = key.ok_or_else(|| Error::Internal("a CA has no key".into()))?;
+            Ok((ca, key, certifier, active_epoch(authz)?))
         };
         let (permit, (stored, key, certifier, epoch)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
         let binding = KeyBinding::for_version(self.local.lineage(), &key, key.latest().next());
         let subject = parse_subject(&stored.subject)?;
         let (wrapped, credential) =
-            self.generate_ca_key(request, (&epoch, &binding), &subject, &certifier).await?;
+            self.generate_ca_key(request, &epoch, &binding, &subject, &certifier).await?;
         let ca = CaName { namespace: stored.namespace, name: stored.name };
         let expected = request.expected_revision();
         let change =
             RollOverCa { ca: ca.clone(), from: key.latest(), wrapped, credential, expected };
         let proposed = self.requests.propose(request, permit, change).await?;
-        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+        self.changed_ca(&ca, proposed.map_err(|reject| request.handle_rejection(reject))?)
     }
 
     /// Stores the certificate that an external CA has issued for one of the CA's keys.
@@ -116,16 +130,14 @@ impl KeyService {
             }
             let chain = Chain::parse_pem(&format!("{certificate}\n{chain}"))
                 .map_err(|error| invalid_certificate(&error.to_string()))?;
-            certified_version(authz, &load_key(authz, &ca_key_name(name))?, chain).map_err(
-                |error| {
-                    let is_foreign = matches!(error, Error::Invalid(_));
-                    if is_foreign {
-                        invalid_certificate("it is not for a key of this CA")
-                    } else {
-                        error
-                    }
-                },
-            )
+            self.keys.certified_version(authz, &ca_key_name(name), chain).map_err(|error| {
+                let is_foreign = matches!(error, Error::Invalid(_));
+                if is_foreign {
+                    invalid_certificate("it is not for a key of this CA")
+                } else {
+                    error
+                }
+            })
         };
         let (permit, (version, chain)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
@@ -141,7 +153,7 @@ impl KeyService {
             expected: request.expected_revision(),
         };
         let proposed = self.requests.propose(request, permit, change).await?;
-        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+        self.changed_ca(&ca, proposed.map_err(|reject| request.handle_rejection(reject))?)
     }
 
     pub async fn show_ca(
@@ -207,7 +219,8 @@ impl KeyService {
     async fn generate_ca_key(
         &self,
         request: &mut RequestContext,
-        (epoch, binding): (&model::KekEpoch, &KeyBinding),
+        epoch: &model::KekEpoch,
+        binding: &KeyBinding,
         subject: &Subject,
         certifier: &Certifier,
     ) -> Result<(WrappedMaterial, CaCredential), Error> {
@@ -216,37 +229,39 @@ impl KeyService {
             return Ok((wrapped, CaCredential::Request(String::new())));
         }
         let material = self.unwrapper.generate(binding.algorithm).await?;
-        let credential = self
-            .certify(request, ((binding.key, binding.version), &material), subject, certifier)
-            .await?;
+        let credential = self.certify(request, binding, &material, subject, certifier).await?;
         Ok((self.unwrapper.wrap(epoch, binding, material).await?, credential))
     }
 
     async fn certify(
         &self,
         request: &mut RequestContext,
-        own @ (_, material): ((KeyId, Version), &Key),
+        binding: &KeyBinding,
+        material: &Key,
         subject: &Subject,
         certifier: &Certifier,
     ) -> Result<CaCredential, Error> {
         let holder = Holder::Authority(subject);
         let (signed, parent) = match certifier {
             Certifier::External => {
-                let csr = x509::authority_csr(material, subject).map_err(check::crypto_error)?;
+                let csr = x509::authority_csr(material, subject).map_err(wrapping::internal)?;
                 return Ok(CaCredential::Request(csr));
             }
-            Certifier::Root(now, ttl) => (self.sign_root(own, holder, (*now, *ttl))?, None),
+            Certifier::Root(now, ttl) => (
+                self.sign_root((binding.key, binding.version), material, holder, *now, *ttl)?,
+                None,
+            ),
             Certifier::Parent(parent, ttl) => {
-                let parent_material = self.ca_material(&parent.usable, request.deadline).await?;
-                let public = material.public().map_err(check::crypto_error)?;
-                (self.sign_as((parent, &parent_material), &public, holder, *ttl)?, Some(parent))
+                let parent_material = self.keys.unwrap(&parent.version, request.deadline).await?;
+                let public = material.public().map_err(wrapping::internal)?;
+                (self.sign_as(parent, &parent_material, &public, holder, *ttl)?, Some(parent))
             }
         };
         request.progress.audit_details = signed_details(&signed);
         let issuers = parent.map_or(&[][..], |parent| &parent.chain);
         let chain =
             CaChain { der: [&signed.der, issuers].concat(), not_after: signed.serial.expires_at() };
-        Ok(CaCredential::Certified { chain, signer: parent.map(|parent| parent.usable.id()) })
+        Ok(CaCredential::Certified { chain, signer: parent.map(|parent| parent.version.id()) })
     }
 
     fn changed_ca(
@@ -261,9 +276,6 @@ impl KeyService {
 }
 
 fn check_new_ca(new: &messages::CreateCa) -> Result<(Name, CaIssuer, Algorithm), Error> {
-    let parse = |field, text: &str| {
-        Name::new(text).map_err(|reason| Error::invalid_field(field, format!("`{field}` {reason}")))
-    };
     if RESERVED_NAMES.contains(&&*new.name) {
         let message = format!("`name` must not be one of {}", RESERVED_NAMES.join(", "));
         return Err(Error::invalid_field("name", message));
@@ -276,16 +288,21 @@ fn check_new_ca(new: &messages::CreateCa) -> Result<(Name, CaIssuer, Algorithm),
     let issuer = match (&new.parent, new.external) {
         (None, false) => CaIssuer::SelfSigned,
         (None, true) => CaIssuer::External,
-        (Some(parent), false) => CaIssuer::Parent(parse("parent", parent)?),
+        (Some(parent), false) => CaIssuer::Parent(parse_name("parent", parent)?),
         (Some(_), true) => {
             return Err(Error::invalid_field("parent", "give `parent` or `external`, not both"));
         }
     };
-    Ok((parse("name", &new.name)?, issuer, algorithm))
+    Ok((parse_name("name", &new.name)?, issuer, algorithm))
 }
 
 fn parse_subject(text: &str) -> Result<Subject, Error> {
-    check::length("subject", text.len(), SUBJECT_MAX)?;
+    if text.len() > SUBJECT_MAX {
+        let message =
+            format!("`subject` has {} bytes, at most {SUBJECT_MAX} are allowed", text.len());
+        let detail = ErrorDetail::FieldLimit { name: "subject".into(), max: SUBJECT_MAX as u64 };
+        return Err(Error::Invalid(message.into()).with_detail(detail));
+    }
     if text.trim().is_empty() {
         return Err(Error::invalid_field(
             "subject",
@@ -296,6 +313,7 @@ fn parse_subject(text: &str) -> Result<Subject, Error> {
 }
 
 fn find_certifier(
+    keys: &dyn CaKeys,
     authz: &AuthorizationContext<'_>,
     issuer: &CaIssuer,
     ttl: Option<values::Span>,
@@ -320,7 +338,7 @@ fn find_certifier(
                 &scope,
                 authz.policy_context(),
             )?;
-            let signer = Signer::load(authz, load_ca(authz, namespace, parent)?)?;
+            let signer = Signer::load(keys, authz, load_ca(authz, namespace, parent)?)?;
             signer.check_path_length()?;
             Ok(Certifier::Parent(Box::new(signer), ttl.unwrap_or(INTERMEDIATE_TTL)))
         }
@@ -393,7 +411,7 @@ fn describe(
         chain,
         not_after: not_after.map(|at| values::Time(at.0)),
         versions: Vec::new(),
-        backed_up: backup_status(records, view::key_awaits_backup(records, key.id)?)?,
+        backed_up: view::backup_status(records, view::key_awaits_backup(records, key.id)?)?,
         created_at: values::Time(ca.created_at.0),
         revision: ca.revision.0,
     })

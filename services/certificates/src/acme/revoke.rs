@@ -11,9 +11,9 @@ use serde::Deserialize;
 use super::jws::Jws;
 use super::orders::binding_allows;
 use super::{AcmeObject, AcmeProblem, decode, parse_payload};
-use crate::keys::KeyService;
-use crate::keys::authorities::load_ca_key;
-use crate::keys::authorities::revoke::find_issued;
+use crate::CertificateService;
+use crate::revoke::find_issued;
+use crate::service::load_ca_key;
 
 #[derive(Deserialize)]
 struct Revocation {
@@ -29,7 +29,7 @@ struct Issued {
     is_revoked: bool,
 }
 
-impl KeyService {
+impl CertificateService {
     /// An account may revoke the certificates of its CA whose names it could order.
     pub(super) async fn revoke_as_account(
         &self,

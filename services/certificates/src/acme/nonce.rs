@@ -35,12 +35,7 @@ pub fn new_nonce(term: u64, now: Time, random: [u8; 16]) -> String {
 
 impl UsedNonces {
     /// Whether the nonce is fresh. A node may send the same `operation` again.
-    pub(super) fn accept(
-        &self,
-        nonce: &str,
-        (term, now): (u64, Time),
-        operation: OperationId,
-    ) -> bool {
+    pub(super) fn accept(&self, nonce: &str, term: u64, now: Time, operation: OperationId) -> bool {
         let parse = || {
             let bytes = URL_SAFE_NO_PAD.decode(nonce).ok()?;
             let (time, rest) = bytes.get(8..)?.split_first_chunk()?;
@@ -69,16 +64,15 @@ fn a_nonce_works_once_for_one_leader_and_a_limited_time() {
     let first = OperationId([1; 16]);
     let second = OperationId([2; 16]);
     let nonce = new_nonce(7, now, [9; 16]);
-    assert!(!used.accept(&nonce, (8, now), first));
-    assert!(!used.accept(&nonce, (7, now.plus(LIFETIME).plus(Span(1))), first));
+    assert!(!used.accept(&nonce, 8, now, first));
+    assert!(!used.accept(&nonce, 7, now.plus(LIFETIME).plus(Span(1)), first));
     assert!(
-        !used.accept(&nonce.replace('C', "D"), (7, now), first)
-            && !used.accept("", (7, now), first)
+        !used.accept(&nonce.replace('C', "D"), 7, now, first) && !used.accept("", 7, now, first)
     );
-    assert!(used.accept(&nonce, (7, now), first) && used.accept(&nonce, (7, now), first));
-    assert!(!used.accept(&nonce, (7, now), second));
+    assert!(used.accept(&nonce, 7, now, first) && used.accept(&nonce, 7, now, first));
+    assert!(!used.accept(&nonce, 7, now, second));
     // The nonce stays invalid after it is forgotten, even if the clock goes back.
     let later = now.plus(LIFETIME).plus(Span(1));
-    assert!(used.accept(&new_nonce(7, later, [9; 16]), (7, later), second));
-    assert!(!used.accept(&nonce, (7, now), second));
+    assert!(used.accept(&new_nonce(7, later, [9; 16]), 7, later, second));
+    assert!(!used.accept(&nonce, 7, now, second));
 }

@@ -1,59 +1,68 @@
 //! Manages who may get certificates from a CA: its profiles and their ACME bindings.
-//!
-//! For the escalation check, the right to get certificates counts as the role `user` on the CA's key.
 
 use model::{
-    AcmeBinding, CaName, CertificateProfile, CreateAcmeBinding, CreateMachine, DeleteAcmeBinding,
-    DeleteProfile, Principal, PutProfile, view,
+    AcmeBinding, CaAccessChange, CaName, CertificateProfile, Change, CreateAcmeBinding,
+    DeleteAcmeBinding, DeleteProfile, Principal, PutProfile, ReceiptOf, RoleHolder, TypedChange,
+    view,
 };
 use model_types::{
     CertificateUsage, KeyId, MachineId, Name, NameRules, PROFILE_ENTRIES_MAX, Scope, Span,
-    TokenRole, ca_key_name,
+    ca_key_name,
 };
 use pipeline::{
-    AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
-    paginate,
+    AuthorizationContext, ChangeAccess, ChangeResponse, Error, Page, ReadAccess, ReadKeys,
+    ReadResponse, RequestContext, paginate,
 };
 use values::certificates as messages;
 
-use crate::credentials::sessions::SESSION_TTL_MAX;
-use crate::escalation::EscalationCheck;
-use crate::service::{AccessService, ListPage};
-use crate::{render, validate};
+use crate::CertificateService;
+use crate::service::parse_name;
 
 const TTL_MAX: Span = Span::from_hours(24 * 3_660);
 /// Every issuance reads its profile, so a profile must stay small.
 const LIST_BYTES_MAX: usize = 16 << 10;
 
-impl AccessService {
+/// One page of a list, and the cursor for the next page.
+type ListPage<T> = ReadResponse<(Vec<T>, Option<String>)>;
+
+/// Names a profile in the request's namespace.
+#[derive(Clone, Copy, Debug)]
+pub struct ProfilePath<'a> {
+    pub ca: &'a Name,
+    pub profile: &'a Name,
+}
+
+impl CertificateService {
     pub async fn put_profile(
         &self,
         request: &mut RequestContext,
-        (ca, name): (&Name, &Name),
+        ProfilePath { ca, profile: name }: ProfilePath<'_>,
         new: &messages::PutProfile,
     ) -> Result<ChangeResponse<messages::Profile>, Error> {
         let mut stored = None;
         let decide = |authz: &AuthorizationContext<'_>| {
             let key = find_ca(authz, ca)?;
             let present = view::profile(authz, key, name)?;
-            let escalation = EscalationCheck::new(authz)?;
             let requesters = parse_list("requesters", &new.requesters, |text| {
-                let holder = validate::holder(authz, "requesters", text)?;
-                validate::check_exists(authz, "requesters", &holder)?;
-                escalation.check_binding(&holder, TokenRole::User, &key_scope(authz, ca))?;
-                Ok(holder)
+                self.access.parse_requester(authz, text)
             })?;
+            // Widening a profile also widens its ACME accounts, and the caller may control one of
+            // them.
+            let accounts = view::acme_bindings(authz, key, name, None, usize::MAX)?.into_iter();
+            let accounts =
+                accounts.map(|binding| RoleHolder::Principal(Principal::Machine(binding.id)));
+            let holders: Vec<_> = requesters.iter().cloned().chain(accounts).collect();
+            self.access.check_escalation(authz, &holders, &key_scope(authz, ca))?;
             let mut usages = CertificateUsage::ALL.to_vec();
             usages.retain(|usage| new.usages.contains(usage));
             if usages.is_empty() {
                 let message = "`usages` must have `server`, `client` or both";
                 return Err(Error::invalid_field("usages", message));
             }
-            // Widening a profile also widens its ACME accounts, and the caller may control one of
-            // them.
-            for binding in view::acme_bindings(authz, key, name, None, usize::MAX)? {
-                let holder = model::RoleHolder::Principal(Principal::Machine(binding.id));
-                escalation.check_binding(&holder, TokenRole::User, &key_scope(authz, ca))?;
+            let max_ttl = Span(new.max_ttl.0);
+            if !(Span(1_000)..=TTL_MAX).contains(&max_ttl) {
+                let message = format!("`max_ttl` must be from 1s to {}", values::Span(TTL_MAX.0));
+                return Err(Error::invalid_field("max_ttl", message));
             }
             stored = Some(key);
             Ok(PutProfile {
@@ -62,14 +71,14 @@ impl AccessService {
                 requesters,
                 names: name_rules(new)?,
                 usages,
-                max_ttl: validate::span("max_ttl", Some(new.max_ttl), TTL_MAX, TTL_MAX)?,
+                max_ttl,
                 expected: authz
                     .request()
                     .precondition
                     .expected(present.map(|found| found.revision)),
             })
         };
-        self.change(request, decide).await?.try_map(|()| {
+        self.change_access(request, decide).await?.try_map(|()| {
             let read = |key| self.local.read(|view| view::profile(view, key, name));
             let profile = stored.map(read).transpose()?.flatten();
             Ok(render_profile(&profile.ok_or_else(|| profile_not_found(name))?))
@@ -94,7 +103,7 @@ impl AccessService {
     pub async fn show_profile(
         &self,
         request: &mut RequestContext,
-        path: (&Name, &Name),
+        path: ProfilePath<'_>,
     ) -> Result<ReadResponse<messages::Profile>, Error> {
         let read =
             |authz: &AuthorizationContext<'_>| Ok(render_profile(&find_profile(authz, path)?));
@@ -104,27 +113,27 @@ impl AccessService {
     pub async fn delete_profile(
         &self,
         request: &mut RequestContext,
-        path @ (ca, _): (&Name, &Name),
+        path @ ProfilePath { ca, .. }: ProfilePath<'_>,
     ) -> Result<ChangeResponse<()>, Error> {
         let decide = |authz: &AuthorizationContext<'_>| {
             let CertificateProfile { name, revision, .. } = find_profile(authz, path)?;
             let expected = authz.request().precondition.expected(Some(revision));
             Ok(DeleteProfile { ca: ca_name(authz, ca), name, expected })
         };
-        self.change(request, decide).await
+        self.change_access(request, decide).await
     }
 
-    /// Returns the new binding's id. The key service derives its secret.
+    /// Returns the new binding's id, from which [`Self::acme_binding_secret`] derives its secret.
     pub async fn create_acme_binding(
         &self,
         request: &mut RequestContext,
-        path @ (ca, _): (&Name, &Name),
+        path @ ProfilePath { ca, .. }: ProfilePath<'_>,
         new: &messages::CreateAcmeBinding,
     ) -> Result<ChangeResponse<MachineId>, Error> {
         let id = MachineId(self.local.environment().random_id()?);
         let decide = |authz: &AuthorizationContext<'_>| {
             let profile = find_profile(authz, path)?;
-            let name = validate::name("name", &new.name)?;
+            let name = parse_name("name", &new.name)?;
             let dns_names = parse_list("dns_names", &new.dns_names, dns_pattern)?;
             if dns_names.is_empty() {
                 return Err(Error::invalid_field("dns_names", "`dns_names` must not be empty"));
@@ -133,19 +142,9 @@ impl AccessService {
                 let message = format!("the profile {} does not allow {outside}", profile.name);
                 return Err(Error::ForbiddenBySetting(message));
             }
-            let escalation = EscalationCheck::new(authz)?;
-            escalation.check_role(TokenRole::User, &key_scope(authz, ca))?;
-            let machine = CreateMachine {
-                id,
-                namespace: authz.request().namespace.clone(),
-                name: validate::name(
-                    "name",
-                    &format!("acme-{:.40}-{:.8}", name.as_str(), id.to_string()),
-                )?,
-                session_ttl: SESSION_TTL_MAX,
-                source: Vec::new(),
-                persons: escalation.inherited_persons(),
-            };
+            let machine = format!("acme-{:.40}-{:.8}", name.as_str(), id.to_string());
+            let machine = parse_name("name", &machine)?;
+            let machine = self.access.new_machine(authz, id, machine, &key_scope(authz, ca))?;
             Ok(CreateAcmeBinding {
                 ca: ca_name(authz, ca),
                 profile: profile.name,
@@ -154,13 +153,13 @@ impl AccessService {
                 machine,
             })
         };
-        Ok(self.change(request, decide).await?.map(|id| MachineId(id.0)))
+        Ok(self.change_access(request, decide).await?.map(|id| MachineId(id.0)))
     }
 
     pub async fn list_acme_bindings(
         &self,
         request: &mut RequestContext,
-        path: (&Name, &Name),
+        path: ProfilePath<'_>,
         page: &Page,
     ) -> Result<ListPage<messages::AcmeBinding>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
@@ -170,13 +169,13 @@ impl AccessService {
             let bindings = found.into_iter().map(render_binding).collect();
             Ok(paginate(bindings, page, |binding: &messages::AcmeBinding| binding.name.clone()))
         };
-        self.read(request, read).await
+        self.requests.read::<ReadAccess, _>(request, read).await
     }
 
     pub async fn delete_acme_binding(
         &self,
         request: &mut RequestContext,
-        path: (&Name, &Name),
+        path: ProfilePath<'_>,
         name: &Name,
     ) -> Result<ChangeResponse<()>, Error> {
         let decide = |authz: &AuthorizationContext<'_>| {
@@ -185,7 +184,21 @@ impl AccessService {
             let missing = || Error::NotFound(format!("the ACME binding {name}").into());
             Ok(DeleteAcmeBinding { id: binding.ok_or_else(missing)?.id })
         };
-        self.change(request, decide).await
+        self.change_access(request, decide).await
+    }
+
+    /// Authorizes the request, and commits the change that `decide` returns.
+    async fn change_access<C>(
+        &self,
+        request: &mut RequestContext,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error> + Send,
+    ) -> Result<ChangeResponse<C::Receipt>, Error>
+    where
+        C: TypedChange<Group = CaAccessChange, Receipt: ReceiptOf> + Into<Change> + Send,
+    {
+        self.system.ensure_access_control(request.deadline).await?;
+        let (permit, change) = self.requests.decide::<ChangeAccess, C>(request, decide).await?;
+        self.requests.commit(request, permit, change.value).await
     }
 }
 
@@ -205,7 +218,7 @@ fn find_ca(authz: &AuthorizationContext<'_>, name: &Name) -> Result<KeyId, Error
 
 fn find_profile(
     authz: &AuthorizationContext<'_>,
-    (ca, name): (&Name, &Name),
+    ProfilePath { ca, profile: name }: ProfilePath<'_>,
 ) -> Result<CertificateProfile, Error> {
     view::profile(authz, find_ca(authz, ca)?, name)?.ok_or_else(|| profile_not_found(name))
 }
@@ -256,7 +269,7 @@ fn render_profile(profile: &CertificateProfile) -> messages::Profile {
         name: profile.name.to_string(),
         requesters: profile.requesters.iter().map(ToString::to_string).collect(),
         dns_names: profile.names.dns_names.clone(),
-        ip_ranges: render::networks(&profile.names.ip_ranges),
+        ip_ranges: profile.names.ip_ranges.iter().map(ToString::to_string).collect(),
         uris: profile.names.uris.clone(),
         wildcards: profile.names.wildcards,
         usages: profile.usages.iter().map(|usage| (*usage).into()).collect(),
@@ -272,6 +285,6 @@ fn render_binding(binding: AcmeBinding) -> messages::AcmeBinding {
         dns_names: binding.dns_names,
         principal: Principal::Machine(binding.id).to_string(),
         account: binding.account.as_str().into(),
-        created_at: render::time(binding.created_at),
+        created_at: values::Time(binding.created_at.0),
     }
 }

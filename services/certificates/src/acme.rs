@@ -12,27 +12,14 @@ mod revoke;
 use crypto::SecretBytes;
 use model::{AcmeAccount, AcmeBinding, AcmeOrder, view};
 use model_types::{Algorithm, MachineId, TokenId, ca_key_name};
-use pipeline::{Credential, Error, ErrorDetail, RequestAttributes, RequestContext};
+use pipeline::{AcmeProblem, Credential, Error, RequestAttributes, RequestContext};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::jws::{AcmeResource, Jws};
-use super::enabled_version;
-use crate::keys::{KeyService, check};
-
-/// The types of error that RFC 8555, section 6.7, defines for an invalid request.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum AcmeProblem {
-    AlreadyRevoked,
-    BadCsr,
-    BadNonce,
-    BadRevocationReason,
-    Malformed,
-    OrderNotReady,
-    RejectedIdentifier,
-    UnsupportedIdentifier,
-}
+use crate::CertificateService;
+use crate::service::enabled_version;
 
 /// The result of an ACME request. The protocol adds the URLs.
 #[derive(Debug, Deserialize, Serialize)]
@@ -48,35 +35,7 @@ pub enum AcmeObject {
     Revoked,
 }
 
-impl AcmeProblem {
-    /// In the order of the variants.
-    const NAMES: [(Self, &str); 8] = [
-        (Self::AlreadyRevoked, "alreadyRevoked"),
-        (Self::BadCsr, "badCSR"),
-        (Self::BadNonce, "badNonce"),
-        (Self::BadRevocationReason, "badRevocationReason"),
-        (Self::Malformed, "malformed"),
-        (Self::OrderNotReady, "orderNotReady"),
-        (Self::RejectedIdentifier, "rejectedIdentifier"),
-        (Self::UnsupportedIdentifier, "unsupportedIdentifier"),
-    ];
-
-    pub fn as_str(self) -> &'static str {
-        Self::NAMES[self as usize].1
-    }
-
-    fn error(self, message: impl Into<String>) -> Error {
-        Error::invalid_field(self.as_str(), message.into())
-    }
-
-    /// Returns the ACME error type that this service has attached to `error`, if any.
-    pub fn of(error: &Error) -> Option<Self> {
-        let Some(ErrorDetail::Field { name }) = error.detail() else { return None };
-        Self::NAMES.iter().find(|(_, known)| known == name).map(|(problem, _)| *problem)
-    }
-}
-
-impl KeyService {
+impl CertificateService {
     /// Verifies and serves an ACME request. Returns the id of the sender's external account binding,
     /// which the response's URLs contain, and the result.
     pub async fn serve_acme(
@@ -101,7 +60,7 @@ impl KeyService {
             AcmeResource::KeyChange => self.change_acme_key(request, &binding, &jws).await,
             AcmeResource::NewOrder => self.new_acme_order(request, &binding, &jws).await,
             AcmeResource::Finalize(id) => {
-                self.finalize_acme_order(request, (&binding, id), &jws).await
+                self.finalize_acme_order(request, &binding, id, &jws).await
             }
             AcmeResource::RevokeCertificate => {
                 self.revoke_as_account(request, &binding, &jws).await
@@ -124,14 +83,14 @@ impl KeyService {
         id: MachineId,
         deadline: Instant,
     ) -> Result<SecretBytes, Error> {
-        let usable = self.local.read(|view| match view::acme_binding(view, id)? {
+        let version = self.local.read(|view| match view::acme_binding(view, id)? {
             Some(binding) => enabled_version(view, binding.secret_from),
             None => Ok(None),
         })?;
-        let material = self.ca_material(&usable.ok_or(Error::Unauthenticated)?, deadline).await?;
+        let material = self.keys.unwrap(&version.ok_or(Error::Unauthenticated)?, deadline).await?;
         let context = format!("strongroom acme binding {id}");
         let secret = material.mac_as(Algorithm::HmacSha256, context.as_bytes());
-        Ok(SecretBytes::from_zeroizing(secret.map_err(check::crypto_error)?.into()))
+        Ok(SecretBytes::from_zeroizing(secret.map_err(wrapping::internal)?.into()))
     }
 
     /// Returns the binding whose account has signed the request.
@@ -166,7 +125,7 @@ impl KeyService {
         let leader = *self.local.watch_leader().borrow();
         let (term, _) = leader.ok_or(Error::NotLeader { leader: None })?;
         let nonce = jws.nonce.as_deref().unwrap_or_default();
-        if self.authorities.nonces.accept(nonce, (term, self.local.now()), request.operation) {
+        if self.nonces.accept(nonce, term, self.local.now(), request.operation) {
             return Ok(());
         }
         Err(AcmeProblem::BadNonce

@@ -34,7 +34,7 @@ impl Dispatcher<Services> {
         version: Option<Version>,
     ) -> Result<Vec<u8>, GatewayError> {
         self.wait_until_current(request).await?;
-        Ok(self.node().keys.ca_chain(&request.namespace, name, version)?)
+        Ok(self.node().certificates.ca_chain(&request.namespace, name, version)?)
     }
 
     /// A revocation list in DER, with every revocation that was acknowledged before this call.
@@ -45,7 +45,7 @@ impl Dispatcher<Services> {
         version: Option<Version>,
     ) -> Result<Arc<[u8]>, GatewayError> {
         self.wait_until_current(request).await?;
-        Ok(self.node().keys.revocation_list((&request.namespace, name), version).await?)
+        Ok(self.node().certificates.revocation_list(&request.namespace, name, version).await?)
     }
 
     /// An ACME nonce for the leader that this node knows.
@@ -53,6 +53,6 @@ impl Dispatcher<Services> {
         let node = self.node();
         let term = node.watch_leader().borrow().map_or(0, |(term, _)| term);
         let random = node.environment().random_id().map_err(Error::from)?;
-        Ok(key_service::new_nonce(term, node.local.now(), random))
+        Ok(certificate_service::new_nonce(term, node.local.now(), random))
     }
 }

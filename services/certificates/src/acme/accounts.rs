@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::jws::{Jws, parse_jwk};
 use super::{AcmeObject, AcmeProblem, parse_payload};
-use crate::keys::KeyService;
+use crate::CertificateService;
 
 const UNCHANGED: AcmeObject = AcmeObject::Account { is_new: false, is_deactivated: false };
 
@@ -33,7 +33,7 @@ struct KeyChange {
     old_key: Map<String, Value>,
 }
 
-impl KeyService {
+impl CertificateService {
     pub(super) async fn new_acme_account(
         &self,
         request: &mut RequestContext,

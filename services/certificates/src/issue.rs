@@ -3,7 +3,7 @@
 use crypto::key::{Key, PublicKey};
 use crypto::x509::{self, CertificateRequest, Chain, Holder, RequestedName};
 use model::{CertificateProfile, view};
-use model_types::{Name, Right, Span};
+use model_types::{Right, Span};
 use pipeline::{
     AuthorizationContext, Error, IssueCertificates, OperationInput, PendingResult, Permit,
     RequestContext,
@@ -11,9 +11,9 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use values::certificates::IssuedCertificate;
 
-use super::profile::{Names, check_ttl, is_requester};
-use super::signer::{Signed, Signer};
-use crate::keys::KeyService;
+use crate::names::{Names, check_ttl, is_requester};
+use crate::signer::{Signed, Signer};
+use crate::{CaKeys, CertificateService, ProfilePath};
 
 /// A caller's request for a certificate, before it is checked against a profile.
 #[derive(Debug, Deserialize, Serialize)]
@@ -40,10 +40,10 @@ pub enum SubjectKey {
 
 /// An order that its profile allows.
 #[derive(Debug)]
-pub(super) struct CheckedOrder {
-    pub(super) key: PublicKey,
-    pub(super) names: Names,
-    pub(super) ttl: Span,
+pub(crate) struct CheckedOrder {
+    pub(crate) key: PublicKey,
+    pub(crate) names: Names,
+    pub(crate) ttl: Span,
 }
 
 impl CertificateOrder {
@@ -89,16 +89,16 @@ impl CertificateOrder {
     }
 }
 
-impl KeyService {
+impl CertificateService {
     pub async fn issue_certificate(
         &self,
         request: &mut RequestContext,
-        (ca, profile): (&Name, &Name),
+        path: ProfilePath<'_>,
         order: &CertificateOrder,
     ) -> Result<IssuedCertificate, Error> {
-        request.progress.audit_details = profile_details(ca, profile);
+        request.progress.audit_details = profile_details(path);
         let read = |authz: &AuthorizationContext<'_>| {
-            let (signer, profile) = authorize(authz, (ca, profile))?;
+            let (signer, profile) = authorize(&*self.keys, authz, path)?;
             if authz.request().dry_run {
                 order.check(&profile)?;
             }
@@ -108,8 +108,9 @@ impl KeyService {
         // The request's signature is verified here, so that it does not block the state machine.
         let compute = |permit: Permit<IssueCertificates>, (signer, profile): (Signer, _)| async move {
             let order = order.check(&profile)?;
-            let material = self.key_access(permit, deadline).material(&signer.usable).await?;
-            let signed = self.sign_order((&signer, &material), &profile, &order)?;
+            permit.spend();
+            let material = self.keys.unwrap(&signer.version, deadline).await?;
+            let signed = self.sign_order(&signer, &material, &profile, &order)?;
             let issued = IssuedCertificate {
                 certificate: x509::certificate_pem(&signed.der),
                 chain: chain_pem(&signer.chain)?,
@@ -117,16 +118,17 @@ impl KeyService {
                 not_after: values::Time(signed.serial.expires_at().0),
             };
             let mut pending = PendingResult::with_capacity(1);
-            pending.push(Ok(issued), None, Some(signer.usable.id()), signed.der.len());
+            pending.push(Ok(issued), None, Some(signer.version.id()), signed.der.len());
             pending.details = certificate_details(&signed, &order.names);
             Ok(pending)
         };
         self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
     }
 
-    pub(super) fn sign_order(
+    pub(crate) fn sign_order(
         &self,
-        signer: (&Signer, &Key),
+        signer: &Signer,
+        material: &Key,
         profile: &CertificateProfile,
         CheckedOrder { key, names, ttl }: &CheckedOrder,
     ) -> Result<Signed, Error> {
@@ -135,13 +137,14 @@ impl KeyService {
             names: &names.all,
             usages: &profile.usages,
         };
-        self.sign_as(signer, key, holder, *ttl)
+        self.sign_as(signer, material, key, holder, *ttl)
     }
 }
 
 fn authorize(
+    keys: &dyn CaKeys,
     authz: &AuthorizationContext<'_>,
-    (ca, profile): (&Name, &Name),
+    ProfilePath { ca, profile }: ProfilePath<'_>,
 ) -> Result<(Signer, CertificateProfile), Error> {
     let found = view::ca(authz, &authz.request().namespace, ca)?;
     let rules = found.as_ref().map(|found| view::profile(authz, found.key, profile)).transpose()?;
@@ -156,23 +159,25 @@ fn authorize(
         return Err(Error::Forbidden);
     }
     authz.require_unforbidden(Right::SignCertificate)?;
-    Ok((Signer::load(authz, found)?, rules))
+    Ok((Signer::load(keys, authz, found)?, rules))
 }
 
-pub(super) fn chain_pem(der: &[u8]) -> Result<String, Error> {
+pub(crate) fn chain_pem(der: &[u8]) -> Result<String, Error> {
     Ok(Chain::parse_der(der).map_err(|error| Error::Internal(error.to_string()))?.pem())
 }
 
-pub(super) fn profile_details(ca: &Name, profile: &Name) -> Vec<(String, String)> {
+pub(crate) fn profile_details(
+    ProfilePath { ca, profile }: ProfilePath<'_>,
+) -> Vec<(String, String)> {
     vec![("ca".into(), ca.to_string()), ("profile".into(), profile.to_string())]
 }
 
 /// What the audit log says about a certificate. It is the only record of it.
-pub(super) fn certificate_details(signed: &Signed, names: &Names) -> Vec<(String, String)> {
+pub(crate) fn certificate_details(signed: &Signed, names: &Names) -> Vec<(String, String)> {
     [vec![("names".into(), names.text())], signed_details(signed)].concat()
 }
 
-pub(super) fn signed_details(Signed { der, serial }: &Signed) -> Vec<(String, String)> {
+pub(crate) fn signed_details(Signed { der, serial }: &Signed) -> Vec<(String, String)> {
     vec![
         ("serial".into(), serial.to_string()),
         ("not_after".into(), values::Time(serial.expires_at().0).to_string()),

@@ -1,0 +1,26 @@
+//! The certificate service runs the users' certificate authorities (CAs): their profiles, issuance,
+//! revocation lists and ACME (ADR 57). The cluster's own CA belongs to the cluster service.
+//!
+//! Services do not depend on each other, so this one reaches the key service through [`CaKeys`],
+//! and the access service through [`CaAccess`].
+
+#![forbid(unsafe_code)]
+
+mod acme;
+mod dependencies;
+mod issue;
+mod lists;
+mod manage;
+mod names;
+mod profiles;
+mod revoke;
+mod service;
+mod signer;
+
+pub use acme::AcmeObject;
+pub use acme::jws::{AcmeResource, Jws, JwsError};
+pub use acme::nonce::new_nonce;
+pub use dependencies::{CaAccess, CaKeyVersion, CaKeys};
+pub use issue::{CertificateOrder, SubjectKey};
+pub use profiles::ProfilePath;
+pub use service::CertificateService;
