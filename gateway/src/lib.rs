@@ -65,7 +65,7 @@ pub use admission::{
 pub mod approvals {
     pub use approval_service::{ApprovalDetails, Decision, RequestDescription, VoteDetails};
 }
-pub use audit_service::{AuditQuery, AuditReader, PruneRequest, ReportPart, SearchPage};
+pub use audit_service::{AuditQuery, AuditReader, PruneRequest, SearchPage};
 pub use dispatch::aws::AwsAccount;
 pub use dispatch::lookup::KeyReference;
 pub use dispatch::{Dispatcher, GatewayOptions};
@@ -73,6 +73,7 @@ pub use erased::{
     DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse, TypedFuture, TypedRequest,
 };
 pub use error::{BodyError, GatewayError};
+pub use evidence_service::ReportPart;
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
 pub use forwarding::envelope::{REQUEST_PREFIX, is_valid_forwarded_request, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};

@@ -1,6 +1,7 @@
 //! Bundles the node's services and implements [`Node`] for them.
 
 mod certificates;
+mod evidence;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use access_service::AccessService;
 use audit_service::AuditService;
 use certificate_service::CertificateService;
 use cluster_service::ClusterServices;
+use evidence_service::EvidenceService;
 use key_service::KeyService;
 use model_types::{Action, KeyId, NodeId};
 use opaque_arc::OpaqueArc;
@@ -38,6 +40,7 @@ pub struct Services {
     pub(crate) approvals: approval_service::ApprovalService,
     pub(crate) cluster: OpaqueArc<ClusterServices>,
     pub(crate) audit: AuditService,
+    pub(crate) evidence: OpaqueArc<EvidenceService>,
     monitor: OpaqueArc<RequestMonitor>,
 }
 
@@ -64,6 +67,12 @@ impl Services {
                 pipeline.requests.clone(),
             ),
             cluster: OpaqueArc::new(cluster),
+            evidence: OpaqueArc::new(EvidenceService::new(
+                pipeline.local.clone(),
+                pipeline.requests.clone(),
+                audit.log_view(),
+                audit.operators(),
+            )),
             audit,
             monitor: OpaqueArc::new(RequestMonitor::default()),
         }

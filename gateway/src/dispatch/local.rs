@@ -184,7 +184,7 @@ impl Dispatcher<Services> {
         question: &values::access::WhoCould,
     ) -> Result<values::access::PastAccess, GatewayError> {
         let context = self.record_local_read(request, Action::WhoCould, target).await?;
-        Ok(self.node().audit.who_could(context, question).await?)
+        Ok(self.node().evidence.who_could(context, question).await?)
     }
 
     /// Has the leader authorize and record a read that this node serves, and catches up with the leader.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use audit_service::{AuditReader, ReportHashes, ReportOutput, ReportPart};
+use audit_service::AuditReader;
+use evidence_service::{ReportHashes, ReportOutput, ReportPart};
 use model::Key;
-use model_types::Action;
+use model_types::{Action, KeyName, Namespace};
 use pipeline::Error;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -35,17 +36,18 @@ impl Dispatcher<Services> {
         cluster: ReportCluster,
     ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
         request.check_action(Action::RecordReport)?;
+        let writer = self.node().report_writer(reader);
         let last_drill = self.node().cluster.backups.last_drill()?;
         let cluster = ReportCluster { last_drill, ..cluster };
-        let (output, parts) = reader.begin_report(period)?;
+        let (output, parts) = writer.begin_report(period)?;
         let dispatcher = self.clone();
         let request = RequestMetadata::clone(request);
         tokio::spawn(async move {
             let recorded = async {
-                let _lock = reader.lock_reports(&output).await?;
-                let report = reader.write_report(period, cluster, &output).await?;
+                let _lock = writer.lock_reports(&output).await?;
+                let report = writer.write_report(period, cluster, &output).await?;
                 let leaf = dispatcher.record_report(request, report.hashes).await?;
-                reader.prove_report(report, leaf, &output).await.map(|()| leaf)
+                writer.prove_report(report, leaf, &output).await.map(|()| leaf)
             };
             let result = recorded.await;
             output.end(result).await;
@@ -58,14 +60,17 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
         reader: AuditReader,
-        key: Key,
+        namespace: &Namespace,
+        name: &KeyName,
         purge: bool,
     ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
         request.check_action(Action::RecordReport)?;
+        let writer = self.node().report_writer(reader);
+        let key = writer.destroyed_key(namespace, name)?;
         if purge {
             self.dispatch(request, &PurgeCopies {}).await?;
         }
-        let (output, parts) = reader.begin_report(ReportPeriod::default())?;
+        let (output, parts) = writer.begin_report(ReportPeriod::default())?;
         let dispatcher = self.clone();
         let request = RequestMetadata::clone(request);
         tokio::spawn(async move {
@@ -73,10 +78,10 @@ impl Dispatcher<Services> {
                 if purge {
                     dispatcher.wait_for_purge(&key, &output).await?;
                 }
-                let _lock = reader.lock_reports(&output).await?;
-                let certificate = reader.write_certificate(key, &output).await?;
+                let _lock = writer.lock_reports(&output).await?;
+                let certificate = writer.write_certificate(key, &output).await?;
                 let leaf = dispatcher.record_report(request, certificate.hashes).await?;
-                reader.prove_report(certificate, leaf, &output).await.map(|()| leaf)
+                writer.prove_report(certificate, leaf, &output).await.map(|()| leaf)
             };
             let result = recorded.await;
             output.end(result).await;

@@ -40,7 +40,7 @@ requests! {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordReport {
-    pub(crate) hashes: audit_service::ReportHashes,
+    pub(crate) hashes: evidence_service::ReportHashes,
 }
 
 impl ServiceRequest for RecordReport {
@@ -48,6 +48,6 @@ impl ServiceRequest for RecordReport {
     type Response = ();
 
     async fn handle(&self, services: &Services, context: &mut RequestContext) -> Result<(), Error> {
-        services.audit.record_report(context, &self.hashes).await
+        services.evidence.record_report(context, &self.hashes).await
     }
 }

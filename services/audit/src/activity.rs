@@ -6,14 +6,13 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use audit_search::SegmentSummary;
 use merkle_log::{AuditActor, LeafOf, Outcome};
 use model::Principal;
 use model_types::{Action, Namespace, TokenId};
 use pipeline::Error;
 use raft_store::{AuditFiles, LeafError};
 use values::{AccessRecord, ActionCount, Activity, ActivityQuery, KeyRisk, Time};
-
-use crate::summary::SegmentSummary;
 
 /// A call returns an incomplete summary after this time, or once it has this many rows.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);

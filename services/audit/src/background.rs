@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use audit_search::SegmentSummary;
 use model::Tally;
 use model_types::NodeId;
 use pipeline::{Error, next_poll};
@@ -14,7 +15,6 @@ use crate::request_counts::PendingCounts;
 use crate::retention::RetentionState;
 use crate::service::{AuditService, commit_deadline};
 use crate::sinks::SinkPositions;
-use crate::summary::SegmentSummary;
 
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -113,7 +113,7 @@ impl AuditService {
     async fn build_summaries(&self) {
         let mut next = 0;
         loop {
-            let shared = self.shared.clone();
+            let view = self.log_view.clone();
             let indexed_to = self.with_files(move |files| {
                 let retained = files.retained_range();
                 let segment = files.segment_of(next.max(files.retained_range().start));
@@ -121,7 +121,7 @@ impl AuditService {
                 // Ignore a failure to index this audit log segment, for example because records are
                 // missing. The first search that needs the index tries again.
                 Ok(end.inspect(|end| {
-                    drop(SegmentSummary::load(files, end - 1, &shared.newest_summary));
+                    drop(SegmentSummary::load(files, end - 1, view.newest_summary()));
                 }))
             });
             let indexed_to = indexed_to.await.ok().flatten();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use audit_search::{AuditQuery, SearchPage, proofs};
 use merkle_log::proof::{InclusionProof, consistency_path, inclusion_path};
 use merkle_log::{Tag, Tile};
 use model::view;
@@ -12,8 +13,6 @@ use values::{Activity, ActivityQuery, AuditEntry, Bytes64};
 
 use crate::activity::ActivityScan;
 use crate::peer_protocol::{AuditPeerRequest, DeliveryTarget};
-use crate::proofs;
-use crate::search::{AuditQuery, SearchPage};
 use crate::service::{AuditService, lock};
 use values::audit::{
     AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
@@ -33,8 +32,8 @@ const POLICY_TEST_SCAN_MAX: u64 = 1_000_000;
 /// Read access to the audit log for an authorized caller.
 #[derive(Clone, Debug)]
 pub struct AuditReader {
-    pub(crate) service: AuditService,
-    pub(crate) principal: String,
+    service: AuditService,
+    principal: String,
     request: RequestContext,
     /// The part of the audit log that the caller may read: one namespace or the whole cluster.
     scope: Scope,
@@ -77,7 +76,8 @@ impl AuditService {
     }
 
     async fn search(&self, mut search: AuditQuery, scope: &Scope) -> Result<SearchPage, Error> {
-        let ((log, head), shared) = (self.log()?, self.shared.clone());
+        let (log, head) = self.log()?;
+        let view = self.log_view.clone();
         search.leaves =
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
@@ -86,11 +86,16 @@ impl AuditService {
             let ids = self.read(|view| key_ids_by_name(view, scope, &name))?;
             search.keys.extend(ids);
         }
-        self.with_files(move |files| search.run(files, &shared.newest_summary)).await
+        self.with_files(move |files| search.run(files, view.newest_summary())).await
     }
 }
 
 impl AuditReader {
+    /// The caller's principal.
+    pub fn principal(&self) -> &str {
+        &self.principal
+    }
+
     /// Whether a streaming read may continue: the caller is still authorized, and this node has
     /// heard from a leader recently enough to know of a revocation.
     pub fn is_still_authorized(&self) -> bool {
@@ -167,9 +172,10 @@ impl AuditReader {
                 .read(|view| view::token_details(view, model_types::TokenId(*id)));
             details.ok().flatten().is_none_or(|it| it.session.is_some())
         });
-        let ((log, head), shared) = (self.service.log()?, self.service.shared.clone());
+        let (log, head) = self.service.log()?;
+        let view = self.service.log_view.clone();
         let leaves = log.minimum..head.tree.size();
-        self.service.with_files(move |files| scan.run(files, &shared.newest_summary, leaves)).await
+        self.service.with_files(move |files| scan.run(files, view.newest_summary(), leaves)).await
     }
 
     /// Returns one audit record. The error distinguishes a pruned record from one that never

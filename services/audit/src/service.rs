@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use audit_search::AuditLogView;
 use futures_util::future::join_all;
 use model::{AuditHead, AuditLog, Reject, StateReadError, view};
 use model_types::NodeId;
@@ -22,7 +23,6 @@ use crate::peer_protocol::{
     AUDIT_MESSAGE_PREFIX, AuditPeerRequest, AuditPeerResponse, DeliveryFailures, MemberReports,
 };
 use crate::statistics::RecentRequests;
-use crate::summary::SegmentSummary;
 
 /// The timeout for a request to another member, and for a commit.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,6 +74,7 @@ pub struct AuditService {
     pub(crate) system: SystemChanges,
     pub(crate) recorder: AuditRecorder,
     pub(crate) replica: Replica,
+    pub(crate) log_view: AuditLogView,
     pub(crate) unwrapper: Unwrapper,
     pub(crate) members: OpaqueArc<AuditPeers>,
     pub(crate) options: Arc<AuditOptions>,
@@ -92,15 +93,9 @@ pub(crate) struct AuditTaskState {
     pub(crate) dropped: AtomicU64,
     /// Why the audit log is degraded, if it is.
     pub(crate) degraded_reason: Mutex<Option<&'static str>>,
-    /// The search index of the newest audit log segment, built incrementally.
-    pub(crate) newest_summary: Mutex<SegmentSummary>,
     /// The largest checkpoint size for which a caller has requested witness cosignatures.
     pub(crate) wants_witnessed: AtomicU64,
     pub(crate) recent_requests: Mutex<RecentRequests>,
-    /// Held while this node writes a report.
-    pub(crate) report_lock: tokio::sync::Mutex<()>,
-    /// Held while this node answers a question about past access, which copies the history to memory.
-    pub(crate) past_access_lock: Arc<tokio::sync::Mutex<()>>,
     pub(crate) failures: Mutex<DeliveryFailures>,
     /// The members' latest audit log reports. Only the leader collects them.
     pub(crate) reports: Mutex<MemberReports>,
@@ -121,12 +116,23 @@ impl AuditService {
             requests,
             system,
             recorder,
+            log_view: AuditLogView::new(replica.clone()),
             replica,
             unwrapper,
             members: OpaqueArc::new(members),
             options: options.into(),
             shared: OpaqueArc::default(),
         }
+    }
+
+    /// Returns a handle for reading this node's copy of the log, which checks no permission.
+    pub fn log_view(&self) -> AuditLogView {
+        self.log_view.clone()
+    }
+
+    /// Returns [`AuditPeers::operators`].
+    pub fn operators(&self) -> Arc<dyn Fn() -> Arc<TrustRoot> + Send + Sync> {
+        Arc::clone(&self.members.operators)
     }
 
     pub(crate) fn read<T>(
@@ -141,47 +147,15 @@ impl AuditService {
         Ok(stored.ok_or_else(Reject::no_audit_log)?)
     }
 
-    /// Returns the names of the tokens and machines among `ids`, without checking any permission.
-    pub(crate) fn principal_names<'a>(
-        &self,
-        ids: impl IntoIterator<Item = &'a String>,
-    ) -> Result<BTreeMap<String, String>, Error> {
-        let mut names = BTreeMap::new();
-        for id in ids {
-            if let Some(principal) = model::Principal::parse(id)
-                && let Some(name) = self.read(|view| view::principal_name(view, &principal))?
-            {
-                names.insert(id.clone(), name);
-            }
-        }
-        Ok(names)
-    }
-
     /// Runs `work` on the audit log files, on a thread that may block.
     pub(crate) async fn with_files<T: Send + 'static>(
         &self,
         work: impl FnOnce(&AuditFiles) -> Result<T, LeafError> + Send + 'static,
     ) -> Result<T, Error> {
-        let service = self.clone();
-        tokio::task::spawn_blocking(move || service.read_files(work))
+        let view = self.log_view.clone();
+        tokio::task::spawn_blocking(move || view.read_files(work))
             .await
             .map_err(|_| Error::ShuttingDown)?
-    }
-
-    /// Like [`Self::with_files`], for a caller that may block.
-    pub(crate) fn read_files<T>(
-        &self,
-        work: impl FnOnce(&AuditFiles) -> Result<T, LeafError>,
-    ) -> Result<T, Error> {
-        let files = self.replica.audit();
-        work(&files).map_err(|error| match error {
-            LeafError::Missing(leaf) if leaf < files.retained_range().start => {
-                Error::NotFound(format!("the pruned leaf {leaf}").into())
-            }
-            LeafError::Missing(_) | LeafError::HashMismatch(_) | LeafError::Io(_) => {
-                Error::Internal(error.to_string())
-            }
-        })
     }
 
     /// Whether `node` sent this kind of report too recently. The rate limit stops a member from

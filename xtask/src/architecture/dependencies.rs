@@ -34,12 +34,13 @@ const SERVICES: &[&str] = &[
     "services/audit",
     "services/certificates",
     "services/cluster",
+    "services/evidence",
     "services/keys",
 ];
 
 /// Crate dependencies that are forbidden even though the layer order would allow them. Each tuple
 /// lists the dependent folders, the folders they must not use, and the reason.
-const FORBIDDEN: [(&[&str], &[&str], &str); 6] = [
+const FORBIDDEN: [(&[&str], &[&str], &str); 7] = [
     (
         &["api", "protocols", "console"],
         &["services", "raft-store", "crypto/hsm"],
@@ -48,6 +49,7 @@ const FORBIDDEN: [(&[&str], &[&str], &str); 6] = [
     (&["gateway"], &["crypto/hsm"], "only services use the HSM"),
     (SERVICES, SERVICES, "services are independent of each other"),
     (&["services/backup-store"], SERVICES, "a restore reads backups without a running cluster"),
+    (&["services/evidence"], &["services/wrapping", "crypto"], "evidence needs no key material"),
     (&["pipeline", "raft-store"], &["crypto"], "authorization and storage never handle keys"),
     (
         &["clients", "api/types"],

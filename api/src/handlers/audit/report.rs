@@ -44,8 +44,8 @@ pub(crate) async fn certify_destruction(
     let name = KeyName::new(key).map_err(|error| ApiError::invalid(format!("`key`: {error}")))?;
     let reader =
         dispatcher.audit(&call.request, Action::CertifyDestruction, RequestTarget::Cluster).await?;
-    let key = reader.destroyed_key(&namespace.unwrap_or_default(), &name)?;
-    match dispatcher.certificate(&call.request, reader, key, purge).await {
+    let namespace = namespace.unwrap_or_default();
+    match dispatcher.certificate(&call.request, reader, &namespace, &name, purge).await {
         Err(GatewayError::Service(Error::Forbidden)) => {
             let detail = "a purge also needs `make_snapshot`: ask an operator to run `strongroom cluster purge`";
             Err(Problem::with_detail(Code::Forbidden, detail).into())

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use audit_search::proofs;
 use crypto::note::Verifier;
 use merkle_log::proof::consistency_path;
 use model::{KeepCosignature, SignedHead, Witness, WitnessCosignature, view};
@@ -12,7 +13,6 @@ use pipeline::Error;
 
 use crate::metrics::WITNESSES_FAILING;
 use crate::peer_protocol::DeliveryTarget;
-use crate::proofs;
 use crate::service::{AuditService, commit_deadline};
 use crate::workers::{DeliveryError, POLL_INTERVAL, RetryTracker, WorkerSet};
 

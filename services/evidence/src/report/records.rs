@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use audit_search::SegmentSummary;
 use merkle_log::{Leaf, LeafHeader, LeafOf, Outcome};
 use model_types::{Action, Effect, Namespace, Right, RightGroup};
 use pipeline::Error;
@@ -11,8 +12,7 @@ use values::report::{QuotedRecords, ReportPeriod};
 use values::{AuditEntry, Time};
 
 use super::ReportOutput;
-use crate::service::AuditService;
-use crate::summary::SegmentSummary;
+use crate::service::EvidenceService;
 
 const APPROVALS: [&str; 6] = [
     "request_approval",
@@ -95,7 +95,7 @@ pub(super) struct LogContents {
 }
 
 pub(super) fn collect(
-    service: &AuditService,
+    service: &EvidenceService,
     leaves: Range<u64>,
     period: ReportPeriod,
     hsms_lost_at: BTreeMap<u64, Time>,
@@ -106,9 +106,9 @@ pub(super) fn collect(
     let mut next = leaves.start;
     while next < leaves.end {
         output.progress("audit records", next - leaves.start, leaves.end - leaves.start)?;
-        next = service.read_files(|files| {
+        next = service.log_view.read_files(|files| {
             let part = next..files.segment_of(next).end.min(leaves.end);
-            let summary = SegmentSummary::load(files, next, &service.shared.newest_summary);
+            let summary = SegmentSummary::load(files, next, service.log_view.newest_summary());
             if summary.ok().is_none_or(|it| filter.may_match(&it)) {
                 files
                     .batches(part.clone())
@@ -123,7 +123,7 @@ pub(super) fn collect(
     let oldest = leaves
         .clone()
         .next()
-        .map(|first| service.read_files(|files| files.leaf(first)))
+        .map(|first| service.log_view.read_files(|files| files.leaf(first)))
         .transpose()?;
     let header = oldest.and_then(|bytes| LeafHeader::parse(&bytes).ok());
     Ok(LogContents { oldest_record_at: header.map(|header| Time(header.at)), ..contents })

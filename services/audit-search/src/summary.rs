@@ -13,29 +13,26 @@ use serde::{Deserialize, Serialize};
 /// 0.3 lacks this term, and is rebuilt.
 const VERSION_TERM: &str = "summary version 2";
 
+/// The index of one segment.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(crate) struct SegmentSummary {
+pub struct SegmentSummary {
     leaves: Range<u64>,
     /// The timestamps of the segment's first and last leaf.
-    pub(crate) times: (u64, u64),
+    pub times: (u64, u64),
     /// The time that the segment spans in milliseconds, counting at most one second between
     /// consecutive leaves.
-    pub(crate) duration_ms: u64,
+    pub duration_ms: u64,
     /// Hashes of the keys, principals, actions and outcomes that occur in the segment.
     term_hashes: BTreeSet<u32>,
     /// The indexes of earlier audit records for operations whose response never reached the client,
     /// according to records in this segment.
-    pub(crate) undelivered: Vec<u64>,
+    pub undelivered: Vec<u64>,
 }
 
 impl SegmentSummary {
     /// Loads or builds the summary of the segment that contains `leaf`. `newest` caches the summary
     /// of the segment that is still growing.
-    pub(crate) fn load(
-        files: &AuditFiles,
-        leaf: u64,
-        newest: &Mutex<Self>,
-    ) -> Result<Self, LeafError> {
+    pub fn load(files: &AuditFiles, leaf: u64, newest: &Mutex<Self>) -> Result<Self, LeafError> {
         let segment = files.segment_of(leaf);
         let retained = files.retained_range();
         if let Some(summary) =
@@ -115,7 +112,8 @@ impl SegmentSummary {
         }
     }
 
-    pub(crate) fn may_contain(&self, term: &str) -> bool {
+    /// Whether a key, principal, action or outcome may occur in the segment.
+    pub fn may_contain(&self, term: &str) -> bool {
         self.term_hashes.contains(&hash(term))
     }
 }

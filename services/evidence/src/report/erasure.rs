@@ -17,8 +17,7 @@ use values::Time;
 
 use self::backups::{KeyLifetime, KnownBackup};
 use self::records::KeyRecords;
-use super::{PAGE_SIZE, ReportHashes, ReportOutput, UnprovenReport, read_all};
-use crate::reader::AuditReader;
+use super::{PAGE_SIZE, ReportHashes, ReportOutput, ReportWriter, UnprovenReport, read_all};
 
 const CERTIFICATE_VERSION: u32 = 1;
 
@@ -95,7 +94,7 @@ struct EarlierCluster {
     replaced_at: Time,
 }
 
-impl AuditReader {
+impl ReportWriter {
     /// Finds a destroyed key by its name or its id, also in a deleted namespace.
     pub fn destroyed_key(&self, namespace: &Namespace, name: &KeyName) -> Result<Key, Error> {
         let key = self.service.read(|view| {
@@ -133,11 +132,11 @@ impl AuditReader {
         key: Key,
         output: &ReportOutput,
     ) -> Result<UnprovenReport, Error> {
-        let reader = self.clone();
+        let writer = self.clone();
         let output = output.clone();
         let write = move || {
-            let certificate = reader.collect_certificate(&key, &output)?;
-            if !reader.is_still_authorized() {
+            let certificate = writer.collect_certificate(&key, &output)?;
+            if !writer.auditor.is_still_authorized() {
                 return Err(Error::Forbidden);
             }
             let hashes = ReportHashes {
@@ -182,7 +181,7 @@ impl AuditReader {
         let mut certificate = Certificate {
             version: CERTIFICATE_VERSION,
             created_at: Time(service.local.now().max(service.read(|view| view::now(view))?).0),
-            created_by: self.principal.clone(),
+            created_by: self.auditor.principal().to_owned(),
             cluster: cluster.id.to_string(),
             summary: Vec::new(),
             key: DestroyedKey {

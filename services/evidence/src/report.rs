@@ -14,6 +14,7 @@ mod records;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use merkle_log::proof::multi_path;
@@ -21,13 +22,12 @@ use model::StateReadError;
 use pipeline::{Error, ReadAudit, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::MutexGuard;
+use values::audit::AuditSigners;
 use values::report::{ReportCluster, ReportPeriod};
 use values::{AuditEntry, Bytes64};
 
 pub use self::output::{ReportOutput, ReportPart};
-use crate::reader::AuditReader;
-use crate::service::AuditService;
-use values::audit::AuditSigners;
+use crate::{Auditor, EvidenceService};
 
 /// The most records that are read at once, because reading blocks the state machine.
 const PAGE_SIZE: usize = 500;
@@ -42,6 +42,13 @@ const CLOCK_SKEW: model_types::Span = model_types::Span(60_000);
 pub struct ReportHashes {
     json: [u8; 32],
     html: [u8; 32],
+}
+
+/// Writes reports and destruction certificates for one authorized caller.
+#[derive(Clone, Debug)]
+pub struct ReportWriter {
+    service: EvidenceService,
+    auditor: Arc<dyn Auditor>,
 }
 
 /// A report that has been sent without its proof.
@@ -71,7 +78,12 @@ impl ReportHashes {
     }
 }
 
-impl AuditService {
+impl EvidenceService {
+    /// Returns a writer for the caller `auditor`.
+    pub fn writer(&self, auditor: Arc<dyn Auditor>) -> ReportWriter {
+        ReportWriter { service: self.clone(), auditor }
+    }
+
     pub(crate) fn check_period(&self, period: ReportPeriod) -> Result<(), Error> {
         if period.from.zip(period.to).is_some_and(|(from, to)| from > to) {
             return Err(Error::invalid_field("from", "`from` must not be later than `to`"));
@@ -94,7 +106,7 @@ impl AuditService {
     }
 }
 
-impl AuditReader {
+impl ReportWriter {
     /// Checks the period, and opens the stream for a report.
     pub fn begin_report(
         &self,
@@ -106,7 +118,7 @@ impl AuditReader {
 
     /// Waits until this node writes no other report, because a report holds a row for every key in memory.
     pub async fn lock_reports(&self, output: &ReportOutput) -> Result<MutexGuard<'_, ()>, Error> {
-        let mut lock = pin!(self.service.shared.report_lock.lock());
+        let mut lock = pin!(self.service.report_lock.lock());
         let mut seconds = 0;
         loop {
             if let Ok(guard) = tokio::time::timeout(Duration::from_secs(1), &mut lock).await {
@@ -124,12 +136,12 @@ impl AuditReader {
         cluster: ReportCluster,
         output: &ReportOutput,
     ) -> Result<UnprovenReport, Error> {
-        let checkpoint = self.wait_for_checkpoint(self.size()?, false).await?;
-        let reader = self.clone();
+        let checkpoint = self.wait_for_checkpoint(self.service.log()?.1.tree.size(), false).await?;
+        let writer = self.clone();
         let output = output.clone();
         let write = move || {
-            let report = reader.collect(period, cluster, checkpoint, &output)?;
-            if !reader.is_still_authorized() {
+            let report = writer.collect(period, cluster, checkpoint, &output)?;
+            if !writer.auditor.is_still_authorized() {
                 return Err(Error::Forbidden);
             }
             let hashes = ReportHashes {
@@ -157,7 +169,7 @@ impl AuditReader {
         output: &ReportOutput,
     ) -> Result<(), Error> {
         let (size, checkpoint) = self.wait_for_checkpoint(leaf + 1, true).await?;
-        let record = self.entry(leaf).await?;
+        let record = self.auditor.entry(leaf).await?;
         // After a leader change, the new leader may have recorded the request without the hashes.
         if report.hashes.details().iter().any(|(name, hash)| record.details.get(name) != Some(hash))
         {
@@ -165,15 +177,16 @@ impl AuditReader {
         }
         let leaves: Vec<_> = report.quoted.into_iter().chain([leaf]).collect();
         let path = multi_path(&leaves, size);
-        let signers = self.signers()?;
+        let signers = self.auditor.signers()?;
         let service = self.service.clone();
         let output = output.clone();
         let write = move || {
             let mut hashes = Vec::new();
             for part in path.chunks(PAGE_SIZE) {
                 output.progress("proofs", hashes.len() as u64, path.len() as u64)?;
-                let part =
-                    service.read_files(|files| crate::proofs::hashes(files, part.to_vec()))?;
+                let part = service
+                    .log_view
+                    .read_files(|files| audit_search::proofs::hashes(files, part.to_vec()))?;
                 hashes.extend(part.iter().map(|hash| Bytes64(hash.to_vec())));
             }
             output.send_proof(&ReportProof { record, checkpoint, hashes, signers })
@@ -189,7 +202,7 @@ impl AuditReader {
         cosigned: bool,
     ) -> Result<(u64, String), Error> {
         for _ in 0..CHECKPOINT_ATTEMPTS {
-            if let Some(checkpoint) = self.checkpoint(min_size, cosigned, true).await? {
+            if let Some(checkpoint) = self.auditor.checkpoint(min_size, cosigned).await? {
                 return Ok(checkpoint);
             }
         }
@@ -201,7 +214,7 @@ impl AuditReader {
 
 /// Reads a whole list, one page at a time. `page` gets the last item of the previous page.
 fn read_all<T>(
-    service: &AuditService,
+    service: &EvidenceService,
     page: impl Fn(&raft_store::View<'_>, Option<&T>) -> Result<Vec<T>, StateReadError>,
 ) -> Result<Vec<T>, Error> {
     let mut all = Vec::new();

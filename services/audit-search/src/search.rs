@@ -75,7 +75,8 @@ impl AuditQuery {
         }
     }
 
-    pub(crate) fn run(
+    /// Returns the first page of the results.
+    pub fn run(
         &self,
         files: &AuditFiles,
         newest: &Mutex<SegmentSummary>,

@@ -15,10 +15,10 @@ use values::report::{
 use values::{Approvers, Exemption};
 
 use super::{PAGE_SIZE, read_all};
-use crate::service::AuditService;
+use crate::service::EvidenceService;
 
 pub(super) fn collect(
-    service: &AuditService,
+    service: &EvidenceService,
     key_scopes: &[Scope],
     now: Time,
     dual_control_unchanged_since: values::Time,
@@ -77,7 +77,7 @@ pub(super) fn collect(
     })?;
     let (minting, names) =
         service.read(|view| Ok((view::minting(view)?, view::operator_names(view)?)))?;
-    let operators = (service.members.operators)().operators.clone();
+    let operators = (service.operators)().operators.clone();
     let permissions = |role: TokenRole| {
         Right::ALL.iter().filter(|it| role.has(**it)).map(|it| it.as_str()).collect()
     };
@@ -102,7 +102,7 @@ pub(super) fn collect(
 }
 
 fn current_grants(
-    service: &AuditService,
+    service: &EvidenceService,
     scopes: &[Scope],
     now: Time,
 ) -> Result<Vec<ReportGrant>, Error> {
@@ -132,7 +132,7 @@ fn current_grants(
 
 /// Returns `None` for the binding of an expired token that has not been deleted yet.
 fn current_binding(
-    service: &AuditService,
+    service: &EvidenceService,
     binding: &Binding,
     now: Time,
 ) -> Result<Option<ReportBinding>, Error> {

@@ -11,13 +11,12 @@ use values::report::{
 };
 use values::{AuditEntry, Time};
 
-use super::{ReportOutput, access, keys, records};
-use crate::reader::AuditReader;
-use crate::service::AuditService;
+use super::{ReportOutput, ReportWriter, access, keys, records};
+use crate::service::EvidenceService;
 
 const REPORT_VERSION: u32 = 1;
 
-impl AuditReader {
+impl ReportWriter {
     pub(super) fn collect(
         &self,
         period: ReportPeriod,
@@ -64,7 +63,7 @@ impl AuditReader {
         let mut report = Report {
             version: REPORT_VERSION,
             created_at,
-            created_by: self.principal.clone(),
+            created_by: self.auditor.principal().to_owned(),
             node: service.local.node_id().0,
             period,
             counts: ReportCounts { access_changes: access_change_counts, ..count(&keys, &records) },
@@ -109,7 +108,7 @@ fn count(keys: &[ReportKey], records: &QuotedRecords) -> ReportCounts {
 }
 
 /// Looks up the name of every token and machine that the report mentions.
-fn names(service: &AuditService, report: &Report) -> Result<BTreeMap<String, String>, Error> {
+fn names(service: &EvidenceService, report: &Report) -> Result<BTreeMap<String, String>, Error> {
     let access = &report.access;
     let records = report.records.sections().into_iter().flat_map(|(_, records)| records);
     let in_details: Vec<_> = (records.clone().flat_map(|record| &record.details))

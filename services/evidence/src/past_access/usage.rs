@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Mutex;
 
+use audit_search::SegmentSummary;
 use merkle_log::{LeafHeader, LeafOf, Outcome};
 use model::{Key, Principal};
 use model_types::{Action, KeyId, Namespace, Right};
@@ -14,7 +15,6 @@ use values::access::AccessPeriod;
 
 use super::principals::matcher;
 use super::rows::Row;
-use crate::summary::SegmentSummary;
 
 /// A principal and a namespace.
 type User = (String, String);

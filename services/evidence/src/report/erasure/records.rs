@@ -1,5 +1,6 @@
 //! Finds the audit records that a destruction certificate quotes.
 
+use audit_search::AuditQuery;
 use model::{Key, Member, Principal, PurgeState, Transition};
 use model_types::Action;
 use pipeline::Error;
@@ -7,8 +8,7 @@ use serde::Serialize;
 use values::AuditEntry;
 
 use crate::report::{PAGE_SIZE, ReportOutput};
-use crate::search::AuditQuery;
-use crate::service::AuditService;
+use crate::service::EvidenceService;
 
 /// A KMIP client may fetch its key at every start, so further exports are only counted.
 const QUOTED_EXPORTS_MAX: usize = 1_000;
@@ -36,7 +36,7 @@ impl KeyRecords {
 
 /// Returns the records, and the number of all exports.
 pub(super) fn collect(
-    service: &AuditService,
+    service: &EvidenceService,
     key: &Key,
     scheduling: Option<&Transition>,
     purges: &[(Member, PurgeState)],
@@ -120,14 +120,14 @@ fn is_request(entry: &AuditEntry, scheduling: &Transition) -> bool {
 }
 
 fn search(
-    service: &AuditService,
+    service: &EvidenceService,
     mut query: AuditQuery,
     output: &ReportOutput,
     visit: &mut dyn FnMut(AuditEntry),
 ) -> Result<(), Error> {
     while !query.leaves.is_empty() {
         output.progress("audit records", query.leaves.start, query.leaves.end)?;
-        let page = service.read_files(|files| query.run(files, &service.shared.newest_summary))?;
+        let page = service.log_view.search(&query)?;
         page.entries.into_iter().for_each(&mut *visit);
         query.leaves = page.remaining;
     }

@@ -6,7 +6,7 @@ use pipeline::Error;
 use values::report::{KeyDestruction, ReportKey, RotationStatus};
 
 use super::{PAGE_SIZE, ReportOutput};
-use crate::service::AuditService;
+use crate::service::EvidenceService;
 
 #[derive(Default)]
 pub(super) struct Inventory {
@@ -18,7 +18,7 @@ pub(super) struct Inventory {
 }
 
 pub(super) fn collect(
-    service: &AuditService,
+    service: &EvidenceService,
     now: Time,
     output: &ReportOutput,
 ) -> Result<Inventory, Error> {

@@ -23,7 +23,7 @@ use self::resource::PastResource;
 use self::rows::{Progress, Row};
 use self::rules::PastRules;
 use self::usage::UsageScan;
-use crate::service::AuditService;
+use crate::service::EvidenceService;
 
 /// Keeps the response within the size that the clients accept.
 const PERIODS_MAX: usize = 200_000;
@@ -39,7 +39,7 @@ struct History {
     period: Interval,
 }
 
-impl AuditService {
+impl EvidenceService {
     /// Lists who could perform an action on the request's key. Call this only after the node has
     /// caught up with the leader.
     pub async fn who_could(
@@ -57,7 +57,7 @@ impl AuditService {
         })?;
         let period = ReportPeriod { from: *from, to: *to };
         self.check_period(period)?;
-        let lock = Arc::clone(&self.shared.past_access_lock).lock_owned().await;
+        let lock = Arc::clone(&self.past_access_lock).lock_owned().await;
         let service = self.clone();
         let answer = tokio::task::spawn_blocking(move || {
             let _lock = lock;
@@ -186,8 +186,8 @@ impl AuditService {
         let (log, head) = self.log()?;
         let mut scan = UsageScan::new(rows, key, rights, from..=Time(history.period.end.time.0));
         let leaves = log.minimum..head.tree.size();
-        let read_from = self.read_files(|files| {
-            scan.read(files, &self.shared.newest_summary, leaves, may_continue)
+        let read_from = self.log_view.read_files(|files| {
+            scan.read(files, self.log_view.newest_summary(), leaves, may_continue)
         })?;
         // A restore also loses the audit records that were written after the backup.
         let lost_until = Time(history.start.complete_from.0.saturating_sub(1));
