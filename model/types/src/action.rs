@@ -30,6 +30,19 @@ pub enum RequestKind {
     NonIdempotent,
 }
 
+/// Why an evidence report quotes an action's audit records.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum ReportCategory {
+    /// A request for approval, a decision about one, or a change to the rules.
+    Approval,
+    /// An access change that ends a credential.
+    Revocation,
+    /// Any other access change.
+    AccessChange,
+    /// A response to a leak or a disaster.
+    Incident,
+}
+
 impl Action {
     const fn declaration(self) -> &'static Declaration {
         &DECLARATIONS[self as usize]
@@ -71,6 +84,16 @@ impl Action {
     /// Whether the response can contain a plaintext, key material or a credential.
     pub const fn returns_secret(self) -> bool {
         self.declaration().returns_secret
+    }
+
+    /// Why an evidence report quotes the records with this action's name, if the table says so.
+    pub const fn report_category(self) -> Option<ReportCategory> {
+        self.declaration().report_category
+    }
+
+    /// Describes the action as a lower-case verb phrase.
+    pub const fn label(self) -> &'static str {
+        self.declaration().label
     }
 
     /// Whether the action is available without authentication.

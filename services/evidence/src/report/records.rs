@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use audit_search::SegmentSummary;
 use merkle_log::{Leaf, LeafHeader, LeafOf, Outcome};
-use model_types::{Action, Effect, Namespace, Right, RightGroup};
+use model_types::{Action, Effect, Namespace, ReportCategory, Right, RightGroup};
 use pipeline::Error;
 use raft_store::{LeafBatch, LeafError};
 use values::report::{QuotedRecords, ReportPeriod};
@@ -14,14 +14,6 @@ use values::{AuditEntry, Time};
 use super::ReportOutput;
 use crate::service::EvidenceService;
 
-const APPROVALS: [&str; 6] = [
-    "request_approval",
-    "approve",
-    "reject",
-    "cancel_approval",
-    "put_approval_rule",
-    "delete_approval_rule",
-];
 const DESTRUCTIONS: [&str; 3] = ["destroy_key", "destroy_version", "expire_material"];
 const GAPS: [&str; 2] = ["pruned", "succeeded"];
 /// The actions that change approval rules. `succeeded` records a restore or recovery, which can
@@ -29,46 +21,6 @@ const GAPS: [&str; 2] = ["pruned", "succeeded"];
 const RULE_CHANGES: [&str; 3] = ["put_approval_rule", "delete_approval_rule", "succeeded"];
 /// Operator actions that have no permission of their own.
 const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded"];
-/// The access changes that end a credential.
-pub(super) const REVOCATIONS: [&str; 6] = [
-    "revoke_token",
-    "revoke_machine",
-    "revoke_machine_secret",
-    "revoke_client_certificate",
-    "revoke_access_key",
-    "delete_acme_binding",
-];
-const OTHER_ACCESS_CHANGES: [&str; 18] = [
-    "create_binding",
-    "delete_binding",
-    "put_policy",
-    "delete_policy",
-    "create_grant",
-    "revoke_grant",
-    "retire_grant",
-    "put_issuer",
-    "delete_issuer",
-    "create_token",
-    "create_machine",
-    "create_machine_secret",
-    "register_certificate",
-    "create_access_key",
-    "put_profile",
-    "delete_profile",
-    "create_acme_binding",
-    "delete_namespace",
-];
-const INCIDENTS: [&str; 9] = [
-    "compromise_key",
-    "compromise_version",
-    "revoke_principal",
-    "refuse_credential",
-    "freeze_namespace",
-    "thaw_namespace",
-    "restore_key",
-    "succeeded",
-    "resume_credentials",
-];
 /// Programs can create millions of tokens or grants, and a node holds the whole report in memory.
 pub(super) const QUOTED_PER_ACTION_MAX: usize = 10_000;
 
@@ -146,13 +98,10 @@ impl RecordFilter {
         };
         let scheduling: BTreeSet<_> = names(schedules).collect();
         let actions = names(Action::can_need_approval)
-            .chain(APPROVALS)
+            .chain(names(|action| action.report_category().is_some()))
             .chain(scheduling.clone())
             .chain(DESTRUCTIONS)
             .chain(GAPS)
-            .chain(REVOCATIONS)
-            .chain(OTHER_ACCESS_CHANGES)
-            .chain(INCIDENTS)
             .chain(operator_actions.clone())
             .collect();
         Self { period, hsms_lost_at, operator_actions, scheduling, actions }
@@ -203,7 +152,8 @@ impl RecordFilter {
                 (
                     &mut quoted.approvals,
                     is_in_period
-                        && (APPROVALS.contains(&leaf.action) || leaf.detail("approvers").is_some()),
+                        && (category(leaf.action) == Some(ReportCategory::Approval)
+                            || leaf.detail("approvers").is_some()),
                 ),
                 (
                     &mut quoted.operator_actions,
@@ -235,9 +185,18 @@ impl RecordFilter {
                 .and_then(|node| self.hsms_lost_at.get(&node.parse::<u64>().ok()?))
                 .is_some_and(|lost_at| lost_at.0 <= leaf.stamp.at),
             "recover_access" => !is_access_change(leaf),
-            action => INCIDENTS.contains(&action) || leaf.detail("exposure").is_some(),
+            "succeeded" => true,
+            action => {
+                category(action) == Some(ReportCategory::Incident)
+                    || leaf.detail("exposure").is_some()
+            }
         }
     }
+}
+
+/// Returns the category of the action that has this name in the audit log.
+pub(super) fn category(action: &str) -> Option<ReportCategory> {
+    Action::ALL.iter().find(|known| known.as_str() == action)?.report_category()
 }
 
 fn is_access_change(leaf: &LeafOf<&str>) -> bool {
@@ -249,9 +208,10 @@ fn is_access_change(leaf: &LeafOf<&str>) -> bool {
             token.is_none() || token != leaf.detail("session")
         }
         action => {
-            REVOCATIONS.contains(&action)
-                || OTHER_ACCESS_CHANGES.contains(&action)
-                || leaf.detail("policy_only").is_some()
+            matches!(
+                category(action),
+                Some(ReportCategory::Revocation | ReportCategory::AccessChange)
+            ) || leaf.detail("policy_only").is_some()
         }
     }
 }

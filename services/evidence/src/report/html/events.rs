@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use model_types::action_label;
+use model_types::{ReportCategory, action_label};
 use values::AuditEntry;
 use values::report::Report;
 
 use super::sentences::describe;
 use crate::report::page::{table, time};
-use crate::report::records::{QUOTED_PER_ACTION_MAX, REVOCATIONS};
+use crate::report::records::{QUOTED_PER_ACTION_MAX, category};
 
 /// The limit applies to each action, so that thousands of new tokens cannot hide one new policy.
 const ROWS_PER_ACTION_MAX: usize = 100;
@@ -18,7 +18,7 @@ pub(super) fn incidents(report: &Report) -> Markup {
     html! {
         p { "These actions usually respond to an incident. The audit log does not say whether there was one." }
         (events(report, "Emergency actions in the period", &report.records.incidents))
-        (newest_changes(report, "Credentials revoked in the period", |action| REVOCATIONS.contains(&action)))
+        (newest_changes(report, "Credentials revoked in the period", is_revocation))
     }
 }
 
@@ -32,7 +32,7 @@ pub(super) fn access_changes(report: &Report) -> Markup {
             "Change" => { @if *action == "recover_access" { "create an administrator" } @else { (action_label(action)) } }
             "Times in the period" => { (count) }
         ))
-        (newest_changes(report, "Changes in the period", |action| !REVOCATIONS.contains(&action)))
+        (newest_changes(report, "Changes in the period", |action| !is_revocation(action)))
     }
 }
 
@@ -65,4 +65,8 @@ pub(super) fn events(report: &Report, title: &str, records: &[AuditEntry]) -> Ma
         "Audit record" => { (record.leaf) @if report.names.contains_key(&record.principal) { small { "by " (record.principal) } } }
     );
     html! { .events { (table) } }
+}
+
+fn is_revocation(action: &str) -> bool {
+    category(action) == Some(ReportCategory::Revocation)
 }
