@@ -32,7 +32,7 @@ impl Dispatcher<Services> {
     pub fn serving_member_count(&self) -> Result<usize, GatewayError> {
         let members = self.node().local.read(|view| view::members(view)).map_err(Error::from)?;
         let serves = |member: &&model::Member| {
-            !member.is_arbiter() && member.standing != model::MembershipState::Removed
+            member.role.serves_clients() && member.standing != model::MembershipState::Removed
         };
         Ok(members.iter().filter(serves).count())
     }

@@ -109,9 +109,9 @@ impl ApplyContext<'_> {
     /// of voters hold it, so that every surviving quorum includes a holder.
     fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, ApplyError> {
         let mut stored = self.epoch(epoch)?;
-        let is_arbiter =
-            crate::view::member(&self.draft, node)?.is_some_and(|member| member.is_arbiter());
-        if is_arbiter || !stored.shares.contains_key(&node) {
+        let has_no_hsm =
+            crate::view::member(&self.draft, node)?.is_some_and(|member| !member.role.holds_keks());
+        if has_no_hsm || !stored.shares.contains_key(&node) {
             return Err(
                 Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into()
             );

@@ -105,7 +105,7 @@ impl ApplyContext<'_> {
         let members = members::view::present_members(&self.draft)?;
         Ok(members
             .iter()
-            .filter(|member| !member.is_arbiter())
+            .filter(|member| member.role.serves_clients())
             .map(|member| destination.sender(member.node))
             .collect())
     }

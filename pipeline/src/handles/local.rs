@@ -189,7 +189,7 @@ impl LocalState {
     /// The address of a member's public API. An arbiter has none.
     pub fn api_address(&self, node: NodeId) -> Option<String> {
         let member = self.0.replica.read(|view| view::member(view, node)).ok().flatten();
-        member.filter(|member| !member.is_arbiter()).map(|member| member.api_address)
+        member.filter(|member| member.role.serves_clients()).map(|member| member.api_address)
     }
 }
 

@@ -94,3 +94,20 @@ words! {
         Arbiter = "arbiter",
     }
 }
+
+impl MemberRole {
+    /// Whether the member has an HSM, and gets a copy of each KEK.
+    pub const fn holds_keks(self) -> bool {
+        matches!(self, Self::Learner | Self::Voter)
+    }
+
+    /// Whether the member has an API address, and delivers audit records to sinks.
+    pub const fn serves_clients(self) -> bool {
+        matches!(self, Self::Learner | Self::Voter)
+    }
+
+    /// Whether the member can serve as the leader. An arbiter that is elected only hands over.
+    pub const fn may_lead(self) -> bool {
+        matches!(self, Self::Voter)
+    }
+}

@@ -130,7 +130,7 @@ impl OperatorTakeover {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let mut members = view::present_members(view)?;
-            members.retain(|member| !member.is_arbiter());
+            members.retain(|member| member.role.serves_clients());
             members.sort_by_key(|member| member.node != self.handles.local.node_id());
             Ok(ConnectionInfo {
                 node: self.handles.local.node_id(),

@@ -161,7 +161,7 @@ impl IncrementWriter {
     async fn check_destination(&self, base: BackupName) -> Result<(), Error> {
         let local = &self.service.handles.local;
         let mut voters = local.read(|view| view::present_members(view))?;
-        voters.retain(|member| member.has_vote() && !member.is_arbiter());
+        voters.retain(|member| member.has_vote() && member.role.may_lead());
         let new = ChainBase { file: base.to_string(), recipients: self.recipients_hash };
         let with_new = self.voters_sharing(&voters, new).await;
         if with_new.len() * 2 > voters.len() {

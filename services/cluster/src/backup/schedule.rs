@@ -138,7 +138,7 @@ impl ScheduledBackups {
         let BackupService { handles, peer_client, .. } = &*self.service;
         let deadline = deadline.min(Instant::now() + SHARING_TIMEOUT);
         let members = handles.local.read(|view| view::present_members(view))?;
-        for member in members.iter().filter(|member| !member.is_arbiter()) {
+        for member in members.iter().filter(|member| member.role.serves_clients()) {
             let mut problem = "it cannot list its destination in time".to_owned();
             let check = async {
                 loop {

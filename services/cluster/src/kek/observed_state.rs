@@ -110,7 +110,7 @@ impl ObservedState {
         let is_inherited = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
         let has_new_member = self
             .verified_members()
-            .any(|member| !member.is_arbiter() && !latest.shares.contains_key(&member.node));
+            .any(|member| member.role.holds_keks() && !latest.shares.contains_key(&member.node));
         let has_removed_member = self.members.iter().any(|member| {
             member.standing == MembershipState::Removed && latest.shares.contains_key(&member.node)
         });
@@ -171,7 +171,7 @@ impl ObservedState {
         self.raft.learners.contains(&node)
             && !self.raft.voters.contains(&node)
             && matched.is_some_and(|matched| is_caught_up(*matched, self.raft.committed))
-            && (member.is_arbiter()
+            && (!member.role.holds_keks()
                 || self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node)))
     }
 

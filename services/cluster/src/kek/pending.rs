@@ -20,7 +20,7 @@ impl PendingEpoch {
     pub(crate) fn new(epoch: &KekEpoch, members: &[Member]) -> Option<Self> {
         let voters = || members.iter().filter(|member| member.has_vote());
         let (holders, waits_for): (Vec<NodeId>, Vec<NodeId>) = voters()
-            .filter(|member| !member.is_arbiter())
+            .filter(|member| member.role.holds_keks())
             .map(|member| member.node)
             .partition(|node| epoch.acknowledged.contains(node));
         (epoch.state == EpochState::Distributing).then(|| Self {

@@ -115,7 +115,7 @@ impl MemberService {
         let (permit, member) =
             self.handles.requests.decide::<ChangeCluster, _>(context, find).await?;
         let lost = matches!(kind, RemovalKind::Lost { .. });
-        if lost && member.value.is_arbiter() {
+        if lost && !member.value.role.holds_keks() {
             let message = format!(
                 "{} is an arbiter and never held a KEK: remove it without reporting a lost HSM",
                 member.value.name

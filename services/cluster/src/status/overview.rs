@@ -298,7 +298,9 @@ impl StoredStatus {
         let Self { active, members, .. } = self;
         let (holders, absent): (Vec<&Member>, Vec<&Member>) = members
             .iter()
-            .filter(|member| member.standing != MembershipState::Removed && !member.is_arbiter())
+            .filter(|member| {
+                member.standing != MembershipState::Removed && member.role.holds_keks()
+            })
             .partition(|member| active.acknowledged.contains(&member.node));
         let sites: BTreeSet<String> = holders.iter().map(|member| zone_key(member)).collect();
         KekStatus {
