@@ -1,6 +1,7 @@
 //! Authenticates and authorizes a request, and reads the data that it needs, all on one state view.
 
 pub(crate) mod commit;
+mod guard_plan;
 mod guards;
 mod names;
 

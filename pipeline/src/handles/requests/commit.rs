@@ -9,6 +9,7 @@ use model::{
 use model_types::Revision;
 use tracing::info;
 
+use super::guards::GuardVerdict;
 use crate::authz::permit::Authorization;
 use crate::authz::reader::ReadResult;
 use crate::handles::system::typed_receipt;
@@ -127,11 +128,13 @@ impl CallerRequests {
             attribution: None,
         };
         request.progress.approval.audit_details.clear();
-        let known = Box::pin(self.check_guards(request, &mut authorization, &command)).await?;
+        let verdict = Box::pin(self.check_guards(request, &mut authorization, &command)).await?;
         let Authorization { caller, read_set, term, .. } = authorization;
-        let mut submitted = match known {
-            Some((outcome, index)) => outcome.map(|it| to_response(it, index)),
-            None => self.submit(request, (&caller, read_set, term), command).await?,
+        let mut submitted = match verdict {
+            GuardVerdict::Known { outcome, index } => outcome.map(|it| to_response(it, index)),
+            GuardVerdict::Propose => {
+                self.submit(request, (&caller, read_set, term), command).await?
+            }
         };
         if let Ok(ChangeResponse { replayed, index, .. }) = submitted {
             let leaf = request.progress.leaf;

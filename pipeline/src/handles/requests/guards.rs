@@ -5,34 +5,46 @@ use model::{ChangeEffects, Command, Outcome, ReadSet, view};
 use model_types::Effect;
 use raft_store::View;
 
+use super::guard_plan::{GuardFacts, GuardPlan};
 use crate::authz::permit::Authorization;
 use crate::{
     AuthorizationContext, CallerRequests, ChangeAccess, Error, PermitKind, RequestContext,
     RequestProgress,
 };
 
+/// What to do with a command that no guard has denied.
+#[derive(Debug)]
+pub(super) enum GuardVerdict {
+    Propose,
+    /// The command is invalid or has been applied before, so it must not be proposed.
+    Known {
+        outcome: Outcome,
+        index: u64,
+    },
+}
+
 impl CallerRequests {
     /// Fails if one of the command's effects is forbidden, or if it lacks an approval. Otherwise adds
-    /// what that depends on to the read set. Returns an outcome and its log index if the command
-    /// must not be proposed, because it is invalid or has been applied before.
+    /// what that depends on to the read set.
     pub(super) async fn check_guards(
         &self,
         request: &mut RequestContext,
         authorization: &mut Authorization,
         command: &Command,
-    ) -> Result<Option<(Outcome, u64)>, Error> {
+    ) -> Result<GuardVerdict, Error> {
         let subject = &mut authorization.subject;
         subject.needs_second_admin = request.progress.approval.needs_second_admin;
-        let needs_approval = subject.needs_second_admin || request.named_approval().is_some();
-        // Revocations and the changes that need no permission have no further effects, and never wait.
-        let is_exempt = subject.uses.is_empty() && request.action.further_effects().is_empty();
-        if request.action.right().is_none() || (is_exempt && !needs_approval) {
-            return Ok(None);
+        let plan = GuardFacts {
+            has_permission: request.action.right().is_some(),
+            may_have_guarded_effects: !subject.uses.is_empty()
+                || !request.action.further_effects().is_empty(),
+            needs_approval: subject.needs_second_admin || request.named_approval().is_some(),
+            has_approval_rules: self.local.read(|view| view::has_approval_rules(view))?,
+            has_effect_guards: authorization.has_effect_guards,
         }
-        let may_need_approval =
-            needs_approval || self.local.read(|view| view::has_approval_rules(view))?;
-        if !may_need_approval && !authorization.has_effect_guards {
-            return Ok(None);
+        .plan();
+        if plan == GuardPlan::None {
+            return Ok(GuardVerdict::Propose);
         }
         let mut checked = self.check_effects(request, authorization, command);
         if !checked.as_ref().is_ok_and(|effects| effects.rejection.is_none()) {
@@ -42,17 +54,17 @@ impl CallerRequests {
         }
         let effects = checked?;
         if request.dry_run {
-            return Ok(None);
+            return Ok(GuardVerdict::Propose);
         }
         if let Some(reject) = effects.rejection {
             // A moment later the command might succeed, with effects that no guard has seen.
             return self.local.read(|state| {
-                let known = known_outcome(state, request, command)?;
-                Ok(known.or(Some((Err(reject), state.index()))))
+                let outcome = known_outcome(state, request, command)?.unwrap_or(Err(reject));
+                Ok(GuardVerdict::Known { outcome, index: state.index() })
             });
         }
-        if !may_need_approval {
-            return Ok(None);
+        if plan == GuardPlan::Effects {
+            return Ok(GuardVerdict::Propose);
         }
         command.change.complete_subject(&mut authorization.subject, &effects);
         self.check_approval(request, authorization, command, &effects).await
@@ -87,11 +99,11 @@ impl CallerRequests {
         Authorization { subject, read_set, .. }: &mut Authorization,
         command: &Command,
         effects: &ChangeEffects,
-    ) -> Result<Option<(Outcome, u64)>, Error> {
+    ) -> Result<GuardVerdict, Error> {
         if request.named_approval().is_none()
             && self.local.read(|view| subject.quorums(view, &command.by))?.is_empty()
         {
-            return Ok(None);
+            return Ok(GuardVerdict::Propose);
         }
         // Without the audit log, the command would be proposed without its read set.
         if !self.system.ensure_audit_log(request.deadline).await? {
@@ -100,8 +112,8 @@ impl CallerRequests {
         self.local.barrier().await?;
         self.local.read(|state| {
             // People should not be asked to approve a change that would fail.
-            if let Some(known) = known_outcome(state, request, command)? {
-                return Ok(Some(known));
+            if let Some(outcome) = known_outcome(state, request, command)? {
+                return Ok(GuardVerdict::Known { outcome, index: state.index() });
             }
             let target = command.change.approval_target();
             let checked = self.extend_decision(state, request, read_set, &mut |authz, progress| {
@@ -117,7 +129,7 @@ impl CallerRequests {
                 demand.effects =
                     effects.effects.iter().map(|(_, effect)| *effect).filter(is_hidden).collect();
             }
-            checked.map(|()| None)
+            checked.map(|()| GuardVerdict::Propose)
         })
     }
 
@@ -148,17 +160,17 @@ impl CallerRequests {
     }
 }
 
-/// Returns the outcome and the log index of a command that is invalid or has been applied before.
+/// Returns the outcome of a command that is invalid or has been applied before.
 fn known_outcome(
     state: &View<'_>,
     request: &mut RequestContext,
     command: &Command,
-) -> Result<Option<(Outcome, u64)>, Error> {
+) -> Result<Option<Outcome>, Error> {
     let trial = Command { at: view::now(state)?, ..command.clone() };
     let (tried, outcome) = model::apply(state, (0, state.index() + 1), &trial)?;
     if tried.is_applied {
         return Ok(None);
     }
     request.progress.leaf = tried.recorded.filter(|_| tried.leaves.is_empty());
-    Ok(Some((outcome, state.index())))
+    Ok(Some(outcome))
 }
