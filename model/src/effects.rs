@@ -2,6 +2,7 @@
 
 mod access;
 mod keys;
+mod recent_use;
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,8 @@ use crate::{
 /// What a change would do to the current state.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeEffects {
+    /// The last use of material that the change would destroy despite `destruction_unused_for`.
+    pub recent_use: Option<Time>,
     /// Each effect, with the cluster, namespace or key that it applies to.
     pub effects: BTreeSet<(Scope, Effect)>,
     /// The key that the change creates, which policies cannot find in the state yet.
@@ -27,6 +30,14 @@ pub struct ChangeEffects {
 }
 
 impl Change {
+    /// Whether this changes a key to which `destruction_unused_for` applies.
+    pub fn has_unused_safeguard(&self, records: &dyn Records) -> Result<bool, StateReadError> {
+        let Self::Key(change) = self else { return Ok(false) };
+        let (namespace, name, _) = change.affected_key();
+        let Some(key) = view::key(records, namespace, name)? else { return Ok(false) };
+        Ok(recent_use::required_period(records, &key)?.is_some())
+    }
+
     /// Returns the effects that this change would have if `by` made it at `now`. They may leave out
     /// the [effects of its permission](model_types::Right::effects).
     pub fn effects(

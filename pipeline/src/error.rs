@@ -75,8 +75,8 @@ pub enum Error {
     #[error("the request exceeds the key's `limits_left`: an officer can raise `limits`")]
     LimitReached,
     #[error(
-        "the key or version was used within `destruction_unused_for`: wait, or destroy it with \
-         `force`"
+        "the key or version was used within `destruction_unused_for`: wait, shorten that \
+         period, or schedule the destruction with `force`"
     )]
     InUse { last_used_at: Time },
     /// Privilege escalation: the request would grant a permission that the caller does not have.
@@ -170,6 +170,7 @@ impl From<Reject> for Error {
             Reject::Superseded(_) => Self::Superseded,
             Reject::QuotaExceeded(message) => Self::QuotaExceeded(message.into()),
             Reject::NotBackedUp => Self::NotBackedUp,
+            Reject::LimitReached => Self::LimitReached,
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
@@ -218,6 +219,9 @@ impl Error {
             Self::WrongState(_) | Self::InUse { .. } => "wrong_state",
             Self::AlreadyDone { .. } => "already_done",
             Self::RevisionMismatch => "revision_mismatch",
+            Self::Invalid(_) if matches!(self.detail(), Some(ErrorDetail::AcmeDenial(_))) => {
+                "forbidden"
+            }
             Self::Invalid(_) => "invalid_argument",
             Self::UnsupportedForKey(_) => "unsupported_for_key",
             Self::IdempotencyKeyReused => "idempotency_key_reused",

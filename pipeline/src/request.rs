@@ -190,12 +190,10 @@ impl RequestContext {
     /// The scope in which this request's permission is checked.
     pub fn scope(&self) -> Scope {
         let scope = |right| self.attributes.place.scope(right, &self.namespace);
-        match self.action.right() {
+        match self.action.guarded_right() {
             Some(right) => scope(right),
-            // A profile grants these, but the policies of the CA's key can still forbid them.
-            None if self.action == Action::IssueCertificate || self.action.is_acme() => {
-                scope(Right::SignCertificate)
-            }
+            // An ACME account belongs to a CA's key.
+            None if self.action.is_acme() => scope(Right::SignCertificate),
             None => Scope::Cluster,
         }
     }

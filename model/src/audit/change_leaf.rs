@@ -69,6 +69,16 @@ impl ApplyContext<'_> {
             leaf.namespace = namespace.to_string();
             leaf.keys.push(self.audit_key_reference(namespace, &ca_key_name(name), None)?);
         }
+        // An intermediate CA's record also names its parent's key.
+        if let Some(signature) = command.change.signature()
+            && leaf.keys.iter().all(|key| key.id != Some(signature.key.0))
+            && crate::view::cluster(&self.draft)?
+                .is_some_and(|cluster| cluster.format >= crate::FORMAT_7)
+            && let Some(key) = keys::view::key_by_id(&self.draft, signature.key)?
+        {
+            let version = Some(signature.version);
+            leaf.keys.push(self.audit_key_reference(&key.namespace, &key.name, version)?);
+        }
         if let Change::Approval(crate::ApprovalChange::RequestApproval(it)) = &command.change {
             for (target, _) in &it.request.targets {
                 if let crate::ApprovalTarget::Key(namespace, name) = target {

@@ -285,3 +285,38 @@ impl AcmeAccount {
         }
     }
 }
+
+/// A certificate that a stored key has signed for a change. It counts as a use of that key.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct SignatureInChange {
+    pub key: KeyId,
+    pub version: Version,
+    /// The size of the certificate, with its issuers if the change stores them.
+    pub bytes: usize,
+}
+
+impl Change {
+    /// Returns the signature that this change releases, if any. A root's signature on its own
+    /// certificate is part of creating its key, and a CRL is no use.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only the changes of CAs have signatures")]
+    pub fn signature(&self) -> Option<SignatureInChange> {
+        let ((key, version), der) = match self {
+            Self::Ca(CaChange::CreateCa(change)) => change.credential.parent_signature()?,
+            Self::Ca(CaChange::RollOverCa(change)) => change.credential.parent_signature()?,
+            Self::Acme(AcmeChange::FinalizeAcmeOrder(change)) => {
+                (change.signer, &change.certificate[..])
+            }
+            _ => return None,
+        };
+        Some(SignatureInChange { key, version, bytes: der.len() })
+    }
+}
+
+impl CaCredential {
+    fn parent_signature(&self) -> Option<((KeyId, Version), &[u8])> {
+        match self {
+            Self::Certified { chain, signer } => Some(((*signer)?, &chain.der)),
+            Self::Request(_) => None,
+        }
+    }
+}

@@ -4,6 +4,7 @@
 use model_types::{Effect, KeyName, Revision, Scope, Time};
 
 use super::ChangeEffects;
+use super::recent_use::KeyTransition;
 use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError};
 use crate::{
@@ -47,7 +48,13 @@ pub(super) fn effects(
         if let Some(before) = stored.filter(|stored| stored.id == after.id) {
             let before = before.as_of(now);
             effects.extend(key_effects(&before, &after));
-            effects.extend(record_effects(records, &changes, &before, &after)?);
+            let versions = affected_versions(records, &changes, &before, &after)?;
+            for (old, new) in &versions {
+                effects.extend(version_effects((&before, old.as_ref()), (&after, new)));
+            }
+            effects.extend(attribute_effects(records, &changes, &before)?);
+            let transition = KeyTransition { before: &before, after: &after, versions: &versions };
+            result.recent_use = transition.recent_use(records, now)?;
         } else {
             if !is_own_backup(change) {
                 effects = key_effects(&without_schedule(&after), &after);
@@ -177,27 +184,35 @@ fn key_effects(before: &Key, after: &Key) -> Vec<Effect> {
     effects
 }
 
-/// The effects on the versions and the attributes of an existing key.
-fn record_effects(
+/// Returns the versions of an existing key that a change affects, before and after it.
+fn affected_versions(
     records: &dyn Records,
     changes: &Changes,
     before: &Key,
     after: &Key,
-) -> Result<Vec<Effect>, StateReadError> {
-    let mut effects = Vec::new();
+) -> Result<Vec<(Option<KeyVersion>, KeyVersion)>, StateReadError> {
+    let mut versions = Vec::new();
     // Deletion protection decides whether the material of each version expires.
     if before.deletion_protection != after.deletion_protection {
-        for version in view::versions(records, before.id, None, usize::MAX)? {
-            effects.extend(version_effects((before, Some(&version)), (after, &version)));
-        }
+        let all = view::versions(records, before.id, None, usize::MAX)?;
+        versions.extend(all.into_iter().map(|version| (Some(version.clone()), version)));
     }
     let prefix = at::versions(before.id);
     for record in changes.keys().filter(|record| record.starts_with(&prefix)) {
         if let Some(new) = written::<KeyVersion>(changes, record)? {
-            let old = view::version(records, before.id, new.version)?;
-            effects.extend(version_effects((before, old.as_ref()), (after, &new)));
+            versions.push((view::version(records, before.id, new.version)?, new));
         }
     }
+    Ok(versions)
+}
+
+/// The effects on the attributes of an existing key.
+fn attribute_effects(
+    records: &dyn Records,
+    changes: &Changes,
+    before: &Key,
+) -> Result<Vec<Effect>, StateReadError> {
+    let mut effects = Vec::new();
     if let Some(new) = written::<KeyAttributes>(changes, &at::key_attributes(before.id))?
         && let Some((old, new)) = view::key_attributes(records, before.id)?.kmip.zip(new.kmip)
     {
@@ -273,7 +288,7 @@ fn restriction_effects(old: Restrictions, new: Restrictions) -> Vec<Effect> {
 }
 
 /// Compares two deadlines or limits, where `None` means that there is none.
-fn is_lower<T: Ord>(one: Option<T>, other: Option<T>) -> bool {
+pub(super) fn is_lower<T: Ord>(one: Option<T>, other: Option<T>) -> bool {
     one.is_some_and(|one| other.is_none_or(|other| one < other))
 }
 

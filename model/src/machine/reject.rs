@@ -65,6 +65,8 @@ pub enum Reject {
     QuotaExceeded(String),
     #[error("the key material is not backed up yet")]
     NotBackedUp,
+    #[error("the key has reached a usage limit")]
+    LimitReached,
 }
 
 impl Reject {
@@ -131,6 +133,7 @@ impl Reject {
             Self::Superseded(kind) => kind,
             Self::QuotaExceeded(_) => "quota_exceeded",
             Self::NotBackedUp => "not_backed_up",
+            Self::LimitReached => "limit_reached",
             Self::OtherMaterial => "cryptographic_failure",
             Self::UnsupportedForKey(_) => "unsupported_for_key",
         }

@@ -7,9 +7,10 @@ use model_types::{KeyId, Time, Version};
 
 use super::change::{CommitVerdict, VersionUse};
 use super::view::{self, Count, Usage};
+use crate::SignatureInChange;
 use crate::at::WHOLE_KEY;
 use crate::keys::{self, Key};
-use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Change, Records, Reject, StateReadError};
 
 /// Caches usage counters, so that each record is read and written only once per batch.
 #[derive(Default)]
@@ -95,7 +96,36 @@ fn check_limits(
     }
 }
 
+/// Whether the key's usage limits allow a signature.
+pub fn is_within_limits(
+    records: &dyn Records,
+    signature: SignatureInChange,
+) -> Result<bool, StateReadError> {
+    let verdict = BatchUsage::default().count(records, &[signature.into()], Time::default())?;
+    Ok(verdict == CommitVerdict::Stands)
+}
+
+impl From<SignatureInChange> for VersionUse {
+    fn from(SignatureInChange { key, version, bytes }: SignatureInChange) -> Self {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        Self { key, version, items: 1, failed: 0, protected: 1, bytes, protected_bytes: bytes }
+    }
+}
+
 impl ApplyContext<'_> {
+    /// From format 7 on, counts the signature in a change like a cryptographic operation.
+    pub(crate) fn count_signature(&mut self, change: &Change) -> Result<(), ApplyError> {
+        let Some(signature) = change.signature() else { return Ok(()) };
+        if !self.has_format_7()? {
+            return Ok(());
+        }
+        let mut counts = BatchUsage::default();
+        if counts.count(&self.draft, &[signature.into()], self.now)? != CommitVerdict::Stands {
+            return Err(Reject::LimitReached.into());
+        }
+        self.put_counts(counts)
+    }
+
     pub(super) fn put_counts(&mut self, counts: BatchUsage) -> Result<(), ApplyError> {
         for ((key, version), usage) in counts.usage {
             self.draft.put(view::usage_record_key(key, version), &usage);

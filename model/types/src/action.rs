@@ -66,6 +66,21 @@ impl Action {
         self.declaration().right
     }
 
+    /// The permission whose prohibitions apply to this action. If that is not [`Self::right`], the
+    /// access comes from a certificate profile or an ACME account instead of a role or a policy.
+    pub fn guarded_right(self) -> Option<Right> {
+        self.right().or(self.declaration().guarded_like)
+    }
+
+    /// The permission that a successful request has used, for quotas and past access. An action that
+    /// only prepares a use, such as an ACME order, has none.
+    pub fn used_right(self) -> Option<Right> {
+        let has_effects = |right: &Right| {
+            right.effects().iter().all(|effect| self.further_effects().contains(effect))
+        };
+        self.right().or(self.guarded_right().filter(has_effects))
+    }
+
     /// Returns the action's name in the audit log. Actions with the same effect share a name, so
     /// that one search finds them in every protocol.
     pub const fn audit_name(self) -> &'static str {
@@ -117,5 +132,18 @@ impl Action {
 impl From<Action> for &'static str {
     fn from(action: Action) -> Self {
         action.as_str()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_action_with_an_effect_is_guarded() {
+        for action in Action::ALL.iter().filter(|action| !action.further_effects().is_empty()) {
+            assert!(action.used_right().is_some(), "{action} needs `needs` or `like`");
+        }
+        assert_eq!(Action::CreateAcmeOrder.used_right(), None);
     }
 }

@@ -53,6 +53,30 @@ pub(crate) struct DirectRoles {
 }
 
 impl Caller {
+    /// A caller without a credential or a role. No real service has its id, which lacks an issuer.
+    pub(crate) fn anonymous() -> Self {
+        let id = "anonymous".to_owned();
+        let subject = policy::Caller::new(
+            PrincipalKind::Service,
+            id.clone(),
+            String::new(),
+            Vec::new(),
+            AuthMethod::Certificate,
+            false,
+        );
+        Self {
+            principal: Principal::Unrecognized(id),
+            subject: Arc::new(subject),
+            token: None,
+            verified: None,
+            credential: None,
+            has_registered_certificate: false,
+            parent: None,
+            expires_at: None,
+            bound_roles: Arc::default(),
+        }
+    }
+
     /// The roles bound directly to the caller, not through groups: first cluster-wide, then in
     /// `namespace`.
     pub(crate) fn direct_roles(&self, namespace: Option<&Namespace>) -> [Roles; 2] {

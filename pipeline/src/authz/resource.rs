@@ -119,6 +119,16 @@ impl ProtectedResource {
         self.key.as_ref().is_some_and(|key| key.lifecycle.rules.is_policy_only)
     }
 
+    /// Whether `verdict` denies `right` even to a caller who needs no role for it, such as a profile's
+    /// requester.
+    pub fn prohibits(&self, right: Right, verdict: &policy::Verdict) -> bool {
+        let needs_permit = (self.is_policy_only() || verdict.is_outside_key_policy())
+            && !right.is_exempt_from_policy_only();
+        verdict.is_mismatch
+            || verdict.forbids().next().is_some()
+            || (needs_permit && !verdict.is_allowed)
+    }
+
     /// The caller's roles on this resource, whether bound directly or through a group.
     pub fn roles_of(&self, caller: &Caller) -> Roles {
         let group_roles = self.rules.iter().flatten().map(|rules| rules.roles_of(&caller.subject));

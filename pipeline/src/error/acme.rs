@@ -42,8 +42,18 @@ impl AcmeProblem {
         Error::Invalid(message.into().into()).with_detail(ErrorDetail::Acme(self))
     }
 
+    /// Returns an error of this type that remains a denial if `cause` is one.
+    pub fn caused_by(self, cause: &Error, message: impl Into<String>) -> Error {
+        let error = self.error(message);
+        if cause.is_denial() { error.with_detail(ErrorDetail::AcmeDenial(self)) } else { error }
+    }
+
     /// Returns the type of `error`, if it has one.
     pub fn of(error: &Error) -> Option<Self> {
-        if let Some(ErrorDetail::Acme(problem)) = error.detail() { Some(*problem) } else { None }
+        let (ErrorDetail::Acme(problem) | ErrorDetail::AcmeDenial(problem)) = error.detail()?
+        else {
+            return None;
+        };
+        Some(*problem)
     }
 }

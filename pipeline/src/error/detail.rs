@@ -32,6 +32,9 @@ pub enum ErrorDetail {
     /// The type of an ACME error. See [`Self::for_peer`] for its encoding.
     #[serde(skip)]
     Acme(AcmeProblem),
+    /// Like [`Self::Acme`], for a request that the audit log records as denied.
+    #[serde(skip)]
+    AcmeDenial(AcmeProblem),
 }
 
 impl ErrorDetail {
@@ -39,7 +42,7 @@ impl ErrorDetail {
     /// an ACME error as the name of a field.
     #[must_use]
     pub fn for_peer(self) -> Self {
-        let Self::Acme(problem) = self else { return self };
+        let (Self::Acme(problem) | Self::AcmeDenial(problem)) = self else { return self };
         Self::Field { name: problem.as_str().into() }
     }
 

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::{Principal, view};
-use model_types::Time;
+use model_types::{Right, Time};
 use opaque_arc::OpaqueArc;
 use raft_store::View;
 use telemetry::stages::{self, Stage};
@@ -199,6 +199,17 @@ impl CallerRequests {
         self.local.read(|view| self.decide_with(rules, view, request, &mut |authz, _| read(authz)))
     }
 
+    /// Applies the prohibitions to a request that has no caller, because a signature in its body is
+    /// all that it needs. Policies see it as the service `anonymous`. Call this after a barrier.
+    pub fn guard_anonymous(&self, request: &RequestContext, right: Right) -> Result<(), Error> {
+        self.local.read(|view| {
+            let tracking = TrackingView::new(view, TrackingMode::Off, self.decision_time(view)?);
+            let caller = Arc::new(Caller::anonymous());
+            AuthorizationContext::new(&self.shared.cache, &tracking, request, caller)?
+                .require_unforbidden(right)
+        })
+    }
+
     /// Takes the lock that serializes changes to policies and role bindings. Hold it from
     /// authorizing such a change until it is committed. The caller's permission is checked before
     /// locking, so that unauthorized callers cannot delay other requests.
@@ -287,7 +298,7 @@ impl CallerRequests {
         }
         authz.authorize_request(aad, &mut |authz| read(authz))?;
         let resource = authz.resource();
-        if let Some((namespace, right)) = resource.scope.namespace().zip(action.right())
+        if let Some((namespace, right)) = resource.scope.namespace().zip(action.used_right())
             && !dry_run
             && !progress.passed_rate_limit
         {

@@ -13,6 +13,7 @@ use crate::{Caller, RemoteCommitter};
 /// outlives each attempt, so that a failed request can still be audited and a retry is not counted
 /// twice.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent of each other")]
 pub struct RequestProgress {
     /// The index of this request's record in the audit log. It is returned to the client, who can
     /// use it to look the record up.
@@ -39,6 +40,8 @@ pub struct RequestProgress {
     /// different one. The next attempt expects this revision.
     pub(crate) revision: Option<Revision>,
     pub(crate) saved_work: Option<Arc<dyn Any + Send + Sync>>,
+    /// Whether the caller asked to destroy material even if it was used recently.
+    pub is_forced: bool,
     pub approval: crate::ApprovalProgress,
     /// The keys of the operators whose signatures authorize this change, for the audit record.
     pub signers: BTreeSet<[u8; 32]>,

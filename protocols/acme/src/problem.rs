@@ -131,7 +131,9 @@ impl From<Error> for Problem {
                     "internal error",
                 );
             }
-            (Error::WrongState(_), _) => (StatusCode::FORBIDDEN, "unauthorized"),
+            (Error::WrongState(_) | Error::LimitReached, _) => {
+                (StatusCode::FORBIDDEN, "unauthorized")
+            }
             _ if error.is_denial() => (StatusCode::FORBIDDEN, "unauthorized"),
             (Error::NotFound(_), _) => (StatusCode::NOT_FOUND, "malformed"),
             (Error::Invalid(_), _) => (StatusCode::BAD_REQUEST, "malformed"),

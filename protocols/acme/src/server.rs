@@ -58,7 +58,7 @@ async fn serve(State(gateway): State<Gateway<Services>>, request: Request) -> Re
             let ids = gateway.request_ids(None);
             let incoming = IncomingRequest {
                 protocol: Protocol::Acme,
-                action: action(resource),
+                action: resource.action(),
                 ids: &ids,
                 client: &client,
                 // An ACME request is authenticated by the signature in its body, which the leader
@@ -116,7 +116,7 @@ async fn handle(
     let jws = String::from_utf8_lossy(&body);
     // Most ACME clients give up after one error, so wait for an election here.
     let (binding, object) = loop {
-        match dispatch(gateway, &request, action(resource), jws.to_string()).await {
+        match dispatch(gateway, &request, resource.action(), jws.to_string()).await {
             Err(GatewayError::Service(Error::NotLeader { .. } | Error::OutcomeUnknown))
                 if Instant::now() + LAST_ATTEMPT < request.deadline =>
             {
@@ -129,23 +129,6 @@ async fn handle(
         objects::render(Urls { binding, ..urls }, resource, object).map_err(RequestError::Other)?;
     response.extensions_mut().insert(AuthenticatedMarker);
     Ok(response)
-}
-
-fn action(resource: AcmeResource) -> Action {
-    match resource {
-        AcmeResource::NewAccount | AcmeResource::Account | AcmeResource::KeyChange => {
-            Action::ChangeAcmeAccount
-        }
-        AcmeResource::NewOrder => Action::CreateAcmeOrder,
-        AcmeResource::Finalize(_) => Action::FinalizeAcmeOrder,
-        AcmeResource::RevokeCertificate => Action::RevokeThroughAcme,
-        AcmeResource::Directory
-        | AcmeResource::NewNonce
-        | AcmeResource::Orders
-        | AcmeResource::Order(_)
-        | AcmeResource::Authorization(..)
-        | AcmeResource::Certificate(_) => Action::ReadAcme,
-    }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "`action` returns only these and `ReadAcme`")]
@@ -187,7 +170,7 @@ mod tests {
         ] {
             let path = format!("/acme/{}/{rest}", urls.binding);
             let (_, resource) = AcmeResource::parse(&path).unwrap();
-            assert_eq!(action(resource), expected, "{rest}");
+            assert_eq!(resource.action(), expected, "{rest}");
             assert_eq!(urls.of(resource), format!("https://kms.example:8443{path}"));
         }
     }

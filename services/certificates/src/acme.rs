@@ -45,6 +45,10 @@ impl CertificateService {
     ) -> Result<(MachineId, AcmeObject), Error> {
         let jws = Jws::parse(body.as_bytes()).map_err(|_| Error::Unauthenticated)?;
         let (directory, resource) = AcmeResource::parse(&jws.url).ok_or(Error::Unauthenticated)?;
+        // The guards depend on the action, which the receiving node has chosen.
+        if resource.action() != request.action {
+            return Err(Error::Unauthenticated);
+        }
         // This node must be the leader, and know every account, before it rejects one.
         self.local.barrier().await?;
         if resource == AcmeResource::NewAccount {

@@ -158,7 +158,6 @@ fn authorize(
     if !is_requester(&rules, authz.caller()) {
         return Err(Error::Forbidden);
     }
-    authz.require_unforbidden(Right::SignCertificate)?;
     Ok((Signer::load(keys, authz, found)?, rules))
 }
 

@@ -6,6 +6,7 @@
 //! | `since` | The first state format whose audit log can record the action. |
 //! | kind | Where the request is served, and whether it may be retried. |
 //! | `needs` | The permission that the caller must have, if any. |
+//! | `like` | Optional. For an action that needs no permission, the one whose prohibitions and quotas apply to it. |
 //! | `as` | The action under whose name the audit log records this one, if that is another. |
 //! | `also` | The effects that a request can have besides those of its permission. Leave out those of a change to a key, which follow from the key's records. |
 //! | `secret` | Whether the response can contain a plaintext, key material or a credential. |
@@ -18,7 +19,7 @@ use crate::{Effect, Right, words};
 macro_rules! actions {
     ($(
         $action:ident = $name:literal, since $since:literal, $kind:ident, needs [$($right:ident)?],
-        as [$($audited:ident)?], also [$($effect:ident),*], secret $secret:literal,
+        $(like [$like:ident],)? as [$($audited:ident)?], also [$($effect:ident),*], secret $secret:literal,
         report [$($category:ident)?], $label:literal;
     )+) => {
         words! {
@@ -31,6 +32,7 @@ macro_rules! actions {
             since: $since,
             kind: RequestKind::$kind,
             right: [$(Right::$right)?].first().copied(),
+            guarded_like: [$(Right::$like)?].first().copied(),
             audited_as: [$(Action::$audited)?].first().copied(),
             further_effects: &[$(Effect::$effect),*],
             returns_secret: $secret,
@@ -44,6 +46,7 @@ pub(super) struct Declaration {
     pub(super) since: u16,
     pub(super) kind: RequestKind,
     pub(super) right: Option<Right>,
+    pub(super) guarded_like: Option<Right>,
     pub(super) audited_as: Option<Action>,
     pub(super) further_effects: &'static [Effect],
     pub(super) returns_secret: bool,
@@ -285,16 +288,16 @@ actions! {
     ListProfiles = "list_profiles", since 6, Read, needs [ShowKey], as [], also [], secret false, report [], "list certificate profiles";
     ShowProfile = "show_profile", since 6, Read, needs [ShowKey], as [], also [], secret false, report [], "view a certificate profile";
     DeleteProfile = "delete_profile", since 6, Change, needs [DeleteBinding], as [], also [], secret false, report [AccessChange], "delete a certificate profile";
-    IssueCertificate = "issue_certificate", since 6, CryptoOperation, needs [], as [], also [Sign], secret false, report [], "issue a certificate";
+    IssueCertificate = "issue_certificate", since 6, CryptoOperation, needs [], like [SignCertificate], as [], also [Sign], secret false, report [], "issue a certificate";
     RevokeIssued = "revoke_issued", since 6, Change, needs [RevokeIssued], as [], also [], secret false, report [], "revoke an issued certificate";
     CreateAcmeBinding = "create_acme_binding", since 6, Change, needs [PutPolicy], as [], also [], secret true, report [AccessChange], "create an ACME binding";
     ListAcmeBindings = "list_acme_bindings", since 6, Read, needs [ListMachines], as [], also [], secret false, report [], "list ACME bindings";
     DeleteAcmeBinding = "delete_acme_binding", since 6, Change, needs [RevokeMachine], as [], also [], secret false, report [Revocation], "delete an ACME binding";
     ReadAcme = "read_acme", since 6, Read, needs [], as [], also [], secret false, report [], "view an ACME account or order";
     ChangeAcmeAccount = "change_acme_account", since 6, Change, needs [], as [], also [], secret false, report [], "register or change an ACME account";
-    CreateAcmeOrder = "create_acme_order", since 6, Change, needs [], as [], also [], secret false, report [], "order a certificate through ACME";
-    FinalizeAcmeOrder = "finalize_acme_order", since 6, Change, needs [], as [IssueCertificate], also [Sign], secret false, report [], "issue a certificate";
-    RevokeThroughAcme = "revoke_through_acme", since 6, Change, needs [], as [RevokeIssued], also [], secret false, report [], "revoke an issued certificate";
+    CreateAcmeOrder = "create_acme_order", since 6, Change, needs [], like [SignCertificate], as [], also [], secret false, report [], "order a certificate through ACME";
+    FinalizeAcmeOrder = "finalize_acme_order", since 6, Change, needs [], like [SignCertificate], as [IssueCertificate], also [Sign], secret false, report [], "issue a certificate";
+    RevokeThroughAcme = "revoke_through_acme", since 6, Change, needs [], like [RevokeIssued], as [RevokeIssued], also [], secret false, report [], "revoke an issued certificate";
     XksMetadata = "xks_metadata", since 6, Read, needs [ShowKey], as [ShowKey], also [], secret false, report [], "describe a key to AWS";
     XksEncrypt = "xks_encrypt", since 6, CryptoOperation, needs [Encrypt], as [Encrypt], also [], secret false, report [], "encrypt for AWS";
     XksDecrypt = "xks_decrypt", since 6, CryptoOperation, needs [Decrypt], as [Decrypt], also [], secret true, report [], "decrypt for AWS";

@@ -19,7 +19,9 @@ impl AuthorizationContext<'_> {
         aad: &[&[u8]],
         read: &mut dyn FnMut(&Self) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let Some(right) = self.request.action.right() else { return read(self) };
+        let Some(right) = self.request.action.right() else {
+            return self.guard_unless_denied(read);
+        };
         if self.request.attributes.place == RequestTarget::Widest
             && !self.is_allowed(right, &Scope::Cluster)?
         {
@@ -42,6 +44,24 @@ impl AuthorizationContext<'_> {
         }
         let result = read(self);
         if self.checks.borrow().last_permitted.is_some() { result } else { Err(Error::Forbidden) }
+    }
+
+    /// Runs `read` for an action that needs no permission, and then applies the prohibitions. `read`
+    /// decides who may make the request, and others learn nothing about the policies.
+    fn guard_unless_denied(
+        &self,
+        read: &mut dyn FnMut(&Self) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let result = read(self);
+        if let Some(right) = self.request.action.guarded_right()
+            && !matches!(
+                result,
+                Err(Error::Forbidden | Error::NotFound(_) | Error::Unauthenticated)
+            )
+        {
+            self.require_unforbidden(right)?;
+        }
+        result
     }
 
     /// Returns `true` if the caller is authorized for at least one item of a batch request. Returns

@@ -28,28 +28,23 @@ impl AuthorizationContext<'_> {
     /// Checks an access to the request's key that needs no role, such as issuing under a certificate
     /// profile. Fails if a policy forbids `right`, if only policies may grant it, or if the
     /// namespace is frozen.
-    pub fn require_unforbidden(&self, right: Right) -> Result<(), Error> {
+    pub(crate) fn require_unforbidden(&self, right: Right) -> Result<(), Error> {
         let resource = &self.resource;
         let version = resource.key.as_ref().map_or(0, |key| key.primary.0);
         for caller in self.caller.with_ancestors() {
             let context = Context { version, ..self.policy_context() };
             let verdict = self.verdict(resource, caller, right, context);
             self.checks.borrow_mut().add(&verdict)?;
-            let needs_permit = resource.is_policy_only() || verdict.is_outside_key_policy();
-            if verdict.is_mismatch
-                || verdict.forbids().next().is_some()
-                || (needs_permit && !verdict.is_allowed)
-            {
-                return Err(Error::ForbiddenBySetting(format!(
-                    "a policy does not allow `{right}`"
-                )));
+            if resource.prohibits(right, &verdict) {
+                let message = format!("a policy does not allow `{right}`");
+                return Err(Error::ForbiddenBySetting(message));
             }
         }
         super::check_namespace(resource, right)
     }
 
     pub(crate) fn check_change_effects(&self, effects: &ChangeEffects) -> Result<(), Error> {
-        let Some(right) = self.request.action.right() else { return Ok(()) };
+        let Some(right) = self.request.action.guarded_right() else { return Ok(()) };
         for (scope, effect) in &effects.effects {
             let resource = match (scope, &effects.new_key) {
                 (Scope::Key(namespace, name), Some(key)) if *name == key.name => {

@@ -12,7 +12,7 @@ pub(super) struct GuardFacts {
     /// Whether the request needs a second admin, or executes an approval.
     pub(super) needs_approval: bool,
     pub(super) has_approval_rules: bool,
-    /// Whether a policy or an ownership restriction applies.
+    /// Whether a policy, an ownership restriction or `destruction_unused_for` applies.
     pub(super) has_effect_guards: bool,
 }
 
@@ -21,9 +21,9 @@ pub(super) struct GuardFacts {
 pub(super) enum GuardPlan {
     /// No guard can stop the change, so its effects need not be computed.
     None,
-    /// Policies and ownership.
+    /// Policies, ownership and safeguards.
     Effects,
-    /// Policies, ownership and approval rules.
+    /// Those, and approval rules.
     EffectsAndApproval,
 }
 

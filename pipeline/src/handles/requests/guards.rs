@@ -1,15 +1,15 @@
-//! Applies the guards that read a change's effects: policies, ownership and approval rules. Every
-//! client's change passes through here before it is proposed, whatever its protocol.
+//! Applies the guards that read a change's effects: policies, ownership, safeguards, limits and
+//! approval rules. Every client's change passes through here before it is proposed, whatever its protocol.
 
-use model::{ChangeEffects, Command, Outcome, ReadSet, view};
-use model_types::Effect;
+use model::{ChangeEffects, Command, FORMAT_7, Outcome, ReadSet, SignatureInChange, view};
+use model_types::{Effect, Right};
 use raft_store::View;
 
 use super::guard_plan::{GuardFacts, GuardPlan};
 use crate::authz::permit::Authorization;
 use crate::{
     AuthorizationContext, CallerRequests, ChangeAccess, Error, PermitKind, RequestContext,
-    RequestProgress,
+    RequestProgress, state_format,
 };
 
 /// What to do with a command that no guard has denied.
@@ -32,15 +32,19 @@ impl CallerRequests {
         authorization: &mut Authorization,
         command: &Command,
     ) -> Result<GuardVerdict, Error> {
+        if let Some(signature) = command.change.signature() {
+            self.check_signature(request, signature)?;
+        }
         let subject = &mut authorization.subject;
         subject.needs_second_admin = request.progress.approval.needs_second_admin;
         let plan = GuardFacts {
-            has_permission: request.action.right().is_some(),
+            has_permission: request.action.guarded_right().is_some(),
             may_have_guarded_effects: !subject.uses.is_empty()
                 || !request.action.further_effects().is_empty(),
             needs_approval: subject.needs_second_admin || request.named_approval().is_some(),
             has_approval_rules: self.local.read(|view| view::has_approval_rules(view))?,
-            has_effect_guards: authorization.has_effect_guards,
+            has_effect_guards: authorization.has_effect_guards
+                || self.local.read(|view| command.change.has_unused_safeguard(view))?,
         }
         .plan();
         if plan == GuardPlan::None {
@@ -70,6 +74,29 @@ impl CallerRequests {
         self.check_approval(request, authorization, command, &effects).await
     }
 
+    /// Applies usage limits and the rate quota to a signature inside a change. From format 7 on, the
+    /// state machine also counts it, and so catches concurrent requests.
+    fn check_signature(
+        &self,
+        request: &RequestContext,
+        signature: SignatureInChange,
+    ) -> Result<(), Error> {
+        self.local.read(|state| {
+            if state_format(state)? < FORMAT_7 && !view::is_within_limits(state, signature)? {
+                return Err(Error::LimitReached);
+            }
+            let right = Right::SignCertificate;
+            let is_charged = request.dry_run || request.action.used_right() == Some(right);
+            match view::namespace(state, &request.namespace)?.filter(|_| !is_charged) {
+                Some(namespace) => {
+                    let now = self.decision_time(state)?;
+                    self.shared.rates.charge(&namespace.name, namespace.quotas, right, now)
+                }
+                None => Ok(()),
+            }
+        })
+    }
+
     fn check_effects(
         &self,
         request: &mut RequestContext,
@@ -89,7 +116,11 @@ impl CallerRequests {
                     &mut |authz, _| authz.check_change_effects(&effects),
                 )?;
             }
-            Ok(effects)
+            // This only guards against mistakes, so a use before the commit is tolerated.
+            match effects.recent_use.filter(|_| !request.progress.is_forced) {
+                Some(last_used_at) => Err(Error::InUse { last_used_at }),
+                None => Ok(effects),
+            }
         })
     }
 

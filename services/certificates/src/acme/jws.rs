@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey, SigningInput};
-use model_types::{Algorithm, Encoding, MachineId, Scheme, TokenId};
+use model_types::{Action, Algorithm, Encoding, MachineId, Scheme, TokenId};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -152,6 +152,22 @@ pub(super) fn parse_jwk(jwk: &Map<String, Value>) -> Option<PublicKey> {
 }
 
 impl AcmeResource {
+    /// The action that a request for this resource is guarded and audited as.
+    pub fn action(self) -> Action {
+        match self {
+            Self::NewAccount | Self::Account | Self::KeyChange => Action::ChangeAcmeAccount,
+            Self::NewOrder => Action::CreateAcmeOrder,
+            Self::Finalize(_) => Action::FinalizeAcmeOrder,
+            Self::RevokeCertificate => Action::RevokeThroughAcme,
+            Self::Directory
+            | Self::NewNonce
+            | Self::Orders
+            | Self::Order(_)
+            | Self::Authorization(..)
+            | Self::Certificate(_) => Action::ReadAcme,
+        }
+    }
+
     /// Parses a URL, or its path.
     pub fn parse(url: &str) -> Option<(MachineId, Self)> {
         let segments: Vec<_> = url.rsplit_once("/acme/")?.1.split('/').take(6).collect();

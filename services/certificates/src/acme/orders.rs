@@ -4,7 +4,7 @@ use crypto::x509::{self, CertificateFacts, CertificateRequest, RequestedName};
 use model::{
     AcmeBinding, AcmeOrder, CaName, CertificateProfile, CreateAcmeOrder, FinalizeAcmeOrder, view,
 };
-use model_types::{MachineId, NameRules, Right, Serial, Span, SubjectName, TokenId};
+use model_types::{MachineId, NameRules, Serial, Span, SubjectName, TokenId};
 use pipeline::{AuthorizationContext, Error, RequestContext, UseAcme};
 use serde::Deserialize;
 
@@ -60,10 +60,12 @@ impl CertificateService {
                 return Err(AcmeProblem::Malformed.error("`notBefore` must not be in the future"));
             }
             let ttl = not_after.map(|end| Span(end.0.saturating_sub(authz.now().0)));
-            check_ttl(&profile, ttl)
-                .map_err(|error| AcmeProblem::Malformed.error(format!("`notAfter`: {error}")))?;
-            let names = check_names(binding, &profile, &requested)
-                .map_err(|error| AcmeProblem::RejectedIdentifier.error(error.to_string()))?;
+            check_ttl(&profile, ttl).map_err(|error| {
+                AcmeProblem::Malformed.caused_by(&error, format!("`notAfter`: {error}"))
+            })?;
+            let names = check_names(binding, &profile, &requested).map_err(|error| {
+                AcmeProblem::RejectedIdentifier.caused_by(&error, error.to_string())
+            })?;
             Ok(CreateAcmeOrder { binding: binding.id, id, dns_names: sorted(&names), ttl })
         };
         let (permit, change) = self.requests.decide_change::<UseAcme, _>(request, read).await?;
@@ -107,11 +109,12 @@ impl CertificateService {
         // The profile may have changed since the order was made.
         let ordered: Vec<_> = order.dns_names.iter().cloned().map(RequestedName::Dns).collect();
         check_names(binding, &profile, &ordered)?;
+        let mismatch = "`csr` cannot be used: it must have exactly the names of the order";
         let names = check_names(binding, &profile, &names)
-            .ok()
-            .filter(|names| sorted(names) == order.dns_names);
-        let names =
-            names.ok_or_else(|| bad_request(&"it must have exactly the names of the order"))?;
+            .map_err(|error| AcmeProblem::BadCsr.caused_by(&error, mismatch))?;
+        if sorted(&names) != order.dns_names {
+            return Err(AcmeProblem::BadCsr.error(mismatch));
+        }
         let checked = CheckedOrder { key, names, ttl: check_ttl(&profile, order.ttl)? };
         let material = self.keys.unwrap(&signer.version, request.deadline).await?;
         let signed = self.sign_order(&signer, &material, &profile, &checked)?;
@@ -159,7 +162,6 @@ fn authorize(
     authz: &AuthorizationContext<'_>,
     binding: &AcmeBinding,
 ) -> Result<(Signer, CertificateProfile), Error> {
-    authz.require_unforbidden(Right::SignCertificate)?;
     let ca = load_ca(authz, &binding.namespace, &binding.ca)?;
     let profile = view::profile(authz, ca.key, &binding.profile)?.ok_or(Error::Unauthenticated)?;
     Ok((Signer::load(keys, authz, ca)?, profile))

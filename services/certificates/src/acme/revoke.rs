@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crypto::x509::{CertificateFacts, RequestedName};
 use model::{AcmeBinding, CaName, Records, RevokeIssued, RevokeThroughAcme, view};
-use model_types::{Action, RevocationReason, Serial, SubjectName};
-use pipeline::{AuthorizationContext, Error, RequestContext, UseAcme};
+use model_types::{Action, RevocationReason, Right, Serial, SubjectName, ca_key_name};
+use pipeline::{AuthorizationContext, Error, RequestAttributes, RequestContext, UseAcme};
 use serde::Deserialize;
 
 use super::jws::Jws;
@@ -38,11 +38,14 @@ impl CertificateService {
         jws: &Jws,
     ) -> Result<AcmeObject, Error> {
         let revocation: Revocation = parse_payload(jws)?;
-        let is_own = |name: &RequestedName| {
-            let RequestedName::Dns(name) = name else { return false };
-            binding_allows(binding, &SubjectName::Dns(name.clone()))
-        };
         let read = |authz: &AuthorizationContext<'_>| {
+            let profile = view::profile(authz, binding.secret_from.0, &binding.profile)?;
+            let profile = profile.ok_or(Error::Unauthenticated)?;
+            let is_own = |name: &RequestedName| {
+                let RequestedName::Dns(name) = name else { return false };
+                let name = SubjectName::Dns(name.clone());
+                binding_allows(binding, &name) && profile.names.allows(&name)
+            };
             let issued = revocation.find(authz)?.filter(|Issued { ca, facts, .. }| {
                 (&ca.namespace, &ca.name) == (&binding.namespace, &binding.ca)
                     && !facts.names.is_empty()
@@ -55,7 +58,7 @@ impl CertificateService {
         self.requests.commit(request, permit, change).await.map(|_| AcmeObject::Revoked)
     }
 
-    /// Anyone who has a certificate's private key may revoke it.
+    /// Anyone who has a certificate's private key may revoke it, unless a policy forbids that.
     pub(super) async fn revoke_with_certified_key(
         &self,
         request: &mut RequestContext,
@@ -69,6 +72,9 @@ impl CertificateService {
             issued.filter(|issued| issued.facts.key == key.spki()).ok_or(Error::Unauthenticated)?;
         request.progress.set_anonymous();
         self.check_nonce(request, jws)?;
+        request.namespace = issued.ca.namespace.clone();
+        request.attributes = RequestAttributes::from(&ca_key_name(&issued.ca.name));
+        self.requests.guard_anonymous(request, Right::RevokeIssued)?;
         let reason = (&BTreeSet::new(), Some("requested with the certificate's own key"));
         let change = revocation.change(issued)?;
         self.system

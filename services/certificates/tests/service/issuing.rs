@@ -17,7 +17,7 @@ use values::certificates::{
 
 const HOUR: u64 = 3_600_000;
 
-fn rules(requester: &Caller<'_>) -> PutProfile {
+pub(crate) fn rules(requester: &Caller<'_>) -> PutProfile {
     PutProfile {
         requesters: vec![requester.principal.clone()],
         dns_names: vec!["*.shop.example".into(), "**.lab.example".into()],
@@ -29,7 +29,7 @@ fn rules(requester: &Caller<'_>) -> PutProfile {
     }
 }
 
-fn put(caller: &Caller<'_>, new: PutProfile) -> Result<(), Error> {
+pub(crate) fn put(caller: &Caller<'_>, new: PutProfile) -> Result<(), Error> {
     caller.send(&requests::PutProfile { ca: name("a"), profile: name("web"), new }).map(drop)
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn create_ca(node: &TestNode) -> Caller<'_> {
 }
 
 /// The request also asks for a CA's rights and for usages that no profile gives.
-fn csr(common_name: Option<&str>, names: Vec<SanType>) -> String {
+pub(crate) fn csr(common_name: Option<&str>, names: Vec<SanType>) -> String {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "Bank");
@@ -57,7 +57,11 @@ fn csr(common_name: Option<&str>, names: Vec<SanType>) -> String {
     params.serialize_request(&KeyPair::generate().unwrap()).unwrap().pem().unwrap()
 }
 
-fn sign(caller: &Caller<'_>, csr: String, ttl: Option<Span>) -> Result<IssuedCertificate, Error> {
+pub(crate) fn sign(
+    caller: &Caller<'_>,
+    csr: String,
+    ttl: Option<Span>,
+) -> Result<IssuedCertificate, Error> {
     let order = CertificateOrder::from_request(csr, ttl);
     caller.send(&requests::IssueCertificate { ca: name("a"), profile: name("web"), order })
 }

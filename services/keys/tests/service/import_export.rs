@@ -23,7 +23,7 @@ pub(crate) fn exporter(node: &TestNode) -> Caller<'_> {
     exporter
 }
 
-fn create(root: &Caller<'_>, name: &str, origin: Origin, export: Export) {
+pub(crate) fn create(root: &Caller<'_>, name: &str, origin: Origin, export: Export) {
     let mut new = new_key(name);
     (new.traits.origin, new.traits.export) = (origin, export);
     root.create_key(new).unwrap();
@@ -48,7 +48,7 @@ fn prepare_import(root: &Caller<'_>, material: &[u8]) -> requests::ImportKey {
     requests::ImportKey { name: key_name("k"), item }
 }
 
-fn import(root: &Caller<'_>, material: &[u8]) -> Result<KeyDetails, Error> {
+pub(crate) fn import(root: &Caller<'_>, material: &[u8]) -> Result<KeyDetails, Error> {
     root.send(&prepare_import(root, material)).map(|imported| imported.value)
 }
 

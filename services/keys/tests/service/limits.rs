@@ -1,11 +1,12 @@
 //! Usage counters, and the limits that depend on them.
 
-use gateway::{EncryptItem, requests};
+use gateway::{EncryptItem, NewTransitKey, TransitConfig, requests};
 use model::{Edit, LifecyclePatch};
-use model_types::{Operation, Span};
+use model_types::{Export, Operation, Origin, Span, Version};
 use pipeline::Error;
-use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, secret};
+use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, new_key, secret};
 
+use crate::import_export::{create, import};
 use crate::support::{HOUR, KeyRequests, start_node};
 
 #[test]
@@ -96,4 +97,54 @@ fn a_recently_used_key_is_destroyed_only_with_force() {
     .unwrap();
     node.advance(Span(1));
     root.transition("waited", Operation::ScheduleDestruction).unwrap();
+}
+
+#[test]
+fn no_other_route_destroys_recently_used_material() {
+    let node = start_node();
+    let root = node.root();
+    create(&root, "k", Origin::External, Export::None);
+    import(&root, &[7; 32]).unwrap();
+    let transit = model::TransitProperties::default();
+    let new = NewTransitKey { key: new_key("transit"), transit, import: None };
+    root.send(&requests::CreateTransitKey { new }).unwrap();
+    let safeguard =
+        LifecyclePatch { destruction_unused_for: Edit::Set(HOUR), ..LifecyclePatch::default() };
+    for name in ["k", "transit"] {
+        root.update(name, safeguard).unwrap();
+        root.encrypt(name).unwrap();
+    }
+    root.rotate("transit").unwrap();
+    let name = || key_name("transit");
+    let config = TransitConfig {
+        min_decryption_version: Some(Version(2)),
+        min_encryption_version: Edit::Set(Version(2)),
+        deletion_allowed: Some(true),
+        ..TransitConfig::default()
+    };
+    root.send(&requests::ConfigureTransitKey { name: name(), config }).unwrap();
+
+    let trim =
+        || root.send(&requests::TrimTransitKey { name: name(), first_kept: Version(2) }).err();
+    let delete = || root.send(&requests::DeleteKeyMaterial { name: key_name("k") }).err();
+    // Without deletion protection, an expiry destroys the key.
+    let expire = |name: &str, after| {
+        let life = LifecyclePatch { expires_at: Edit::Set(node.now().plus(after)), ..safeguard };
+        root.create_key(gateway::NewKey { deletion_protection: true, life, ..new_key(name) })
+            .unwrap();
+        root.encrypt(name).unwrap();
+        let patch =
+            model::KeyPatch { deletion_protection: Some(false), ..model::KeyPatch::default() };
+        let life = LifecyclePatch::default();
+        root.send(&requests::UpdateKey { name: key_name(name), patch, life, accept_exposure: None })
+            .err()
+    };
+    let in_use = Some(Error::InUse { last_used_at: node.now() });
+    assert_eq!(trim(), in_use);
+    assert_eq!(delete(), in_use);
+    assert_eq!(root.send(&requests::DeleteTransitKey { name: name() }).err(), in_use);
+    assert_eq!(expire("soon", Span(HOUR.0 - 1)), in_use);
+    assert_eq!(expire("late", Span(HOUR.0 * 48)), None);
+    node.advance(HOUR);
+    assert_eq!([trim(), delete()], [None, None]);
 }

@@ -4,17 +4,16 @@
 use model::{
     AcceptExposure, AmendKey, CancelKeyDestruction, CancelVersionDestruction, Change, DeleteKey,
     DisableKey, DisableVersion, EnableKey, EnableVersion, KeyChange, KeyChangeTarget, KeyPatch,
-    LifecyclePatch, LifecycleStep, Receipt, Reject, ReleaseName, RestoreName,
-    ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, TakeStep, TypedChange,
-    UpdateKey, view,
+    LifecyclePatch, LifecycleStep, Receipt, ReleaseName, RestoreName, ScheduleKeyDestruction,
+    ScheduleVersionDestruction, SetPrimary, TakeStep, TypedChange, UpdateKey,
 };
 use model_types::limits::REASON_MAX;
 use model_types::text::is_plain_line;
-use model_types::{KeyName, Operation, Span, Time, Version};
+use model_types::{KeyName, Span, Time, Version};
 use pipeline::{AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::{KeyDetails, KeyService, VersionDetails, check, load_key};
+use crate::keys::{KeyDetails, KeyService, VersionDetails, check};
 
 /// A caller's report that a key or key version is compromised.
 #[derive(Debug, Deserialize, Serialize)]
@@ -155,11 +154,11 @@ impl KeyService {
         after: Option<Span>,
         is_forced: bool,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
-        let read = |authz: &AuthorizationContext<'_>| {
-            if is_forced { Ok(()) } else { check_unused(authz, name, None) }
-        };
+        request.progress.is_forced = is_forced;
         let change = |target| ScheduleKeyDestruction { target, after }.into();
-        self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
     }
 
     /// Schedules a key's destruction and releases its name, as Vault's API does. Fails if the key
@@ -169,9 +168,10 @@ impl KeyService {
         request: &mut RequestContext,
         name: &KeyName,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
-        let read = |authz: &AuthorizationContext<'_>| check_unused(authz, name, None);
         let change = |target| DeleteKey { target }.into();
-        self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
     }
 
     /// Lets a new key take the name of a key that is destroyed or scheduled for destruction.
@@ -206,12 +206,10 @@ impl KeyService {
         after: Option<Span>,
         is_forced: bool,
     ) -> Result<ChangeResponse<VersionDetails>, Error> {
-        let read = |authz: &AuthorizationContext<'_>| {
-            if is_forced { Ok(()) } else { check_unused(authz, name, Some(version)) }
-        };
+        request.progress.is_forced = is_forced;
         let change = |target| ScheduleVersionDestruction { target, version, after }.into();
         self.changed_version(typed_response(
-            self.commit_change(request, name, &read, &change).await?,
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
         )?)
     }
 
@@ -237,30 +235,6 @@ pub(crate) fn check_reason(reason: &str) -> Result<(), Error> {
         return Err(Error::invalid_field("reason", "`reason` must be one line of visible text"));
     }
     Ok(())
-}
-
-/// Rejects the destruction of a recently used key. This only guards against mistakes, so a use
-/// between this check and the commit is tolerated.
-fn check_unused(
-    authz: &AuthorizationContext<'_>,
-    name: &KeyName,
-    version: Option<Version>,
-) -> Result<(), Error> {
-    let key = load_key(authz, name)?;
-    let cluster_minimum = view::key_settings(authz)?.destruction_unused_for;
-    let usage = match version {
-        Some(version) => view::usage(authz, key.id, version)?,
-        None => view::key_usage(authz, key.id)?,
-    };
-    match usage.last.zip(key.lifecycle.destruction_unused_for.max(cluster_minimum)) {
-        Some((last, unused))
-            if last.plus(unused) > authz.now()
-                && key.state.kind().allows(Operation::ScheduleDestruction) =>
-        {
-            Err(Error::InUse { last_used_at: last })
-        }
-        Some(_) | None => Ok(()),
-    }
 }
 
 pub(crate) fn typed_response<T: model::ReceiptOf>(

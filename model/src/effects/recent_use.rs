@@ -1,0 +1,73 @@
+//! Finds out whether a change would destroy material that `destruction_unused_for` protects.
+//!
+//! Like the other effects, this follows from the key's records, and so covers every route.
+
+use model_types::{Span, Time};
+
+use super::keys::is_lower;
+use crate::{Key, KeyState, KeyVersion, Records, StateReadError, view};
+
+/// A key before and after a change.
+pub(super) struct KeyTransition<'a> {
+    pub(super) before: &'a Key,
+    pub(super) after: &'a Key,
+    /// The versions that the change can affect, before and after it.
+    pub(super) versions: &'a [(Option<KeyVersion>, KeyVersion)],
+}
+
+/// Returns for how long a key's material must be unused before it is destroyed.
+pub(super) fn required_period(
+    records: &dyn Records,
+    key: &Key,
+) -> Result<Option<Span>, StateReadError> {
+    Ok(key
+        .lifecycle
+        .destruction_unused_for
+        .max(view::key_settings(records)?.destruction_unused_for))
+}
+
+impl KeyTransition<'_> {
+    /// Returns the last use of material whose destruction would begin too soon after that use. A
+    /// scheduled destruction begins `now`, and an expiry at its time.
+    pub(super) fn recent_use(
+        &self,
+        records: &dyn Records,
+        now: Time,
+    ) -> Result<Option<Time>, StateReadError> {
+        let Self { before, after, versions } = *self;
+        // Lowering the period is an effect of its own, which other guards can cover.
+        let period = required_period(records, before)?.min(required_period(records, after)?);
+        let Some(period) = period else { return Ok(None) };
+        let too_soon = |last: Option<Time>, start| last.filter(|last| start < last.plus(period));
+
+        let expiry = |key: &Key| key.lifecycle.expires_at.filter(|_| !key.deletion_protection);
+        let start = if is_lower(end(after.state), end(before.state)) {
+            Some(now)
+        } else {
+            expiry(after).filter(|_| is_lower(expiry(after), expiry(before)))
+        };
+        let mut recent = match start {
+            Some(start) => too_soon(view::key_usage(records, before.id)?.last, start),
+            None => None,
+        };
+        for (old, new) in versions {
+            let Some(old) = old.as_ref().filter(|old| old.wrapped.is_some()) else { continue };
+            let old_expiry = old.material_expires_at().filter(|_| !before.deletion_protection);
+            let new_expiry = new.material_expires_at().filter(|_| !after.deletion_protection);
+            let start = if new.wrapped.is_none() || is_lower(end(new.state), end(old.state)) {
+                Some(now)
+            } else {
+                new_expiry.filter(|_| is_lower(new_expiry, old_expiry))
+            };
+            if let Some(start) = start {
+                let last = view::usage(records, before.id, new.version)?.last;
+                recent = recent.max(too_soon(last, start));
+            }
+        }
+        Ok(recent)
+    }
+}
+
+fn end(state: KeyState) -> Option<Time> {
+    state.destroy_at().or(state.destroyed_at())
+}
