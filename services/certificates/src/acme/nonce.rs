@@ -12,7 +12,9 @@ use model_types::{OperationId, Span, Time};
 
 const LIFETIME: Span = Span(10 * 60_000);
 /// About 40 MB. If more are used within their lifetime, the oldest expire early.
-const REMEMBERED_MAX: usize = 500_000;
+const REMEMBERED_MAX: usize = if cfg!(test) { 100 } else { 500_000 };
+/// How far the clock of the node that created a nonce is normally ahead, at most.
+const CLOCK_SKEW: Span = Span(5_000);
 
 /// The ACME nonces that this node has accepted as the leader, so that it can reject a replayed
 /// request.
@@ -46,6 +48,10 @@ impl UsedNonces {
             return false;
         }
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Evicting a nonce invalidates all older ones, so nonces from the future must not fill the map.
+        if time > now.plus(CLOCK_SKEW) && used.by.len() >= REMEMBERED_MAX / 2 {
+            return false;
+        }
         while let Some((&(oldest, _), _)) = used.by.first_key_value()
             && (oldest.plus(LIFETIME) < now || used.by.len() >= REMEMBERED_MAX)
         {
@@ -75,4 +81,16 @@ fn a_nonce_works_once_for_one_leader_and_a_limited_time() {
     let later = now.plus(LIFETIME).plus(Span(1));
     assert!(used.accept(&new_nonce(7, later, [9; 16]), 7, later, second));
     assert!(!used.accept(&nonce, 7, now, second));
+}
+
+#[test]
+fn nonces_from_the_future_do_not_invalidate_current_ones() {
+    let used = UsedNonces::default();
+    let now = Time(1_000_000);
+    let accepts =
+        |time, random| used.accept(&new_nonce(7, time, [random; 16]), 7, now, OperationId([1; 16]));
+    assert!(accepts(now.plus(LIFETIME), 0), "a node's clock may be wrong");
+    let forged = (1..=u8::MAX).filter(|random| accepts(now.plus(LIFETIME), *random)).count();
+    assert!(forged < REMEMBERED_MAX);
+    assert!(accepts(now, 0));
 }
