@@ -5,7 +5,7 @@ use crypto::key::Key;
 use crypto::x509::{self, Chain};
 use gateway::requests::{IssueCertificate, RevokeIssued};
 use gateway::{CertificateOrder, SubjectKey};
-use model_types::{Algorithm, Name};
+use model_types::{Algorithm, CERTIFICATE_NAMES_MAX, Name};
 use pipeline::Error;
 use serde_json::json;
 use values::certificates::{self as messages, IssuedCertificate, split_chain};
@@ -14,6 +14,9 @@ use zeroize::Zeroizing;
 use crate::call::{Call, HandlerResult};
 use crate::error::VaultError;
 use crate::reply::{Datum, Object, Reply, secret_pem};
+
+/// More than a certificate can have, because clients may list a name several times.
+const LISTED_NAMES_MAX: usize = 4 * CERTIFICATE_NAMES_MAX;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Format {
@@ -60,9 +63,7 @@ async fn issue_for(
     let profile = Name::new(role).map_err(|_| VaultError::invalid("unknown role"))?;
     let mut names = Vec::new();
     for field in ["alt_names", "ip_sans", "uri_sans"] {
-        let lists = fields.list(field)?;
-        let each = lists.iter().flat_map(|list| list.split(',')).map(str::trim);
-        names.extend(each.filter(|name| !name.is_empty()).map(str::to_owned));
+        add_names(&mut names, &fields.list(field)?)?;
     }
     let ttl = fields.duration("ttl")?.filter(|ttl| ttl.0 > 0);
     let common_name =
@@ -80,6 +81,20 @@ async fn issue_for(
     } else {
         reply
     })
+}
+
+/// Splits lists of names. The caller is not authenticated yet, so this stops at the limit.
+fn add_names(names: &mut Vec<String>, lists: &[impl AsRef<str>]) -> Result<(), VaultError> {
+    let each = lists.iter().flat_map(|list| list.as_ref().split(',')).map(str::trim);
+    for name in each.filter(|name| !name.is_empty()) {
+        if names.len() == LISTED_NAMES_MAX {
+            return Err(VaultError::invalid(format!(
+                "a certificate may have at most {CERTIFICATE_NAMES_MAX} names"
+            )));
+        }
+        names.push(name.to_owned());
+    }
+    Ok(())
 }
 
 fn render(
@@ -214,4 +229,13 @@ mod tests {
         }
         assert_eq!(json!(render(&issued, None, Format::Pem)).get("private_key"), None);
     }
+}
+
+#[test]
+fn lists_of_names_are_split_only_up_to_the_limit() {
+    let mut names = Vec::new();
+    assert!(add_names(&mut names, &["a, b,,", "c"]).is_ok());
+    assert_eq!(names, ["a", "b", "c"]);
+    assert!(add_names(&mut names, &["a,".repeat(500_000)]).is_err());
+    assert_eq!(names.len(), LISTED_NAMES_MAX);
 }
