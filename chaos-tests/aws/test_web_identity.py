@@ -124,3 +124,16 @@ def test_many_groups_work_and_a_forbid_on_the_last_one_holds(pod, key, kind):
     strongroom("policy", "put", "not-the-last", "-", "--key", name, stdin=policy)
     check(is_allowed=False)
     assert error(kms.encrypt, KeyId=key, Plaintext=b"data") == "AccessDenied"
+
+
+@pytest.mark.usefixtures("role")
+def test_a_role_is_audited_in_its_namespace_and_obeys_a_freeze():
+    name = f"team-{uuid.uuid4().hex[:8]}"
+    strongroom("namespace", "create", name)
+    account = json.loads(strongroom("namespace", "show", name, "-o", "json"))["aws_account_id"]
+    assume = connect(service="sts").assume_role_with_web_identity
+    arguments = {"RoleArn": f"arn:aws:iam::{account}:role/any", "RoleSessionName": "job"}
+    assume(WebIdentityToken=jwt("guest"), **arguments)
+    assert "service:ci/guest" in strongroom("audit", "search", "--namespace", name, "-o", "json")
+    strongroom("namespace", "freeze", name, "--yes")
+    assert error(assume, WebIdentityToken=jwt("guest"), **arguments) == "AccessDenied"

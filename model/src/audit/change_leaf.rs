@@ -60,6 +60,12 @@ impl ApplyContext<'_> {
         if let Some(namespace) = affected_namespace(&command.change) {
             leaf.namespace = namespace.to_string();
         }
+        // The request needs no permission, so only the change names the namespace.
+        if let Change::Access(crate::AccessChange::CreateSessionAccessKey(key)) = &command.change
+            && self.has_stored_format_7()?
+        {
+            leaf.namespace = key.0.namespace.to_string();
+        }
         if let Change::Key(change) = &command.change {
             let (namespace, name, version) = change.affected_key();
             leaf.namespace = namespace.to_string();
@@ -72,8 +78,7 @@ impl ApplyContext<'_> {
         // An intermediate CA's record also names its parent's key.
         if let Some(signature) = command.change.signature()
             && leaf.keys.iter().all(|key| key.id != Some(signature.key.0))
-            && crate::view::cluster(&self.draft)?
-                .is_some_and(|cluster| cluster.format >= crate::FORMAT_7)
+            && self.has_stored_format_7()?
             && let Some(key) = keys::view::key_by_id(&self.draft, signature.key)?
         {
             let version = Some(signature.version);
@@ -89,6 +94,12 @@ impl ApplyContext<'_> {
         self.record_token_use(&command.by)?;
         command.read_set().map(|read_set| self.record_access_key_use(read_set)).transpose()?;
         Ok(self.append(leaf))
+    }
+
+    /// Unlike `has_format_7`, this also works before the cluster is initialised.
+    fn has_stored_format_7(&self) -> Result<bool, StateReadError> {
+        Ok(crate::view::cluster(&self.draft)?
+            .is_some_and(|cluster| cluster.format >= crate::FORMAT_7))
     }
 
     /// Builds an audit leaf's reference to a key. `version` defaults to the primary version.

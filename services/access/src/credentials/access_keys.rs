@@ -8,7 +8,7 @@ use model::{
     view,
 };
 use model_types::{
-    AccessKeyKind, Algorithm, KeyId, KeyName, Namespace, Right, Span, TokenId, TokenRole,
+    AccessKeyKind, Algorithm, KeyId, KeyName, Namespace, Right, Scope, Span, TokenId, TokenRole,
     XKS_KEYS_MAX,
 };
 use pipeline::{
@@ -182,6 +182,9 @@ impl AccessService {
         let (wrapped, secret) = generate(id, epoch).await?;
         let session_token = Zeroizing::new(hex::encode(environment.random_secret()?));
         let decide = |authz: &AuthorizationContext<'_>| {
+            if authz.load_resource(&Scope::Namespace(namespace.clone()))?.is_frozen() {
+                return Err(Error::Frozen);
+            }
             Ok(CreateSessionAccessKey(CreateAccessKey {
                 id,
                 namespace,
