@@ -95,7 +95,7 @@ impl ApplyContext<'_> {
             covering.retain(|kit| escrow.contains_key(kit));
         }
         for kit in covering {
-            if kits::view::kit(&self.draft, kit)?.is_some() {
+            if view::is_independent_kit(&self.draft, kit)? {
                 return Ok(true);
             }
         }

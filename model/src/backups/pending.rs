@@ -173,7 +173,8 @@ impl ApplyContext<'_> {
         let pending = self.pending_key(key.id)?.filter(|_| minimum > key.primary);
         for &version in pending.unwrap_or_default().promotions.range(minimum..).rev() {
             if self.load_version(key, version)?.state.kind().allows(Operation::Protect) {
-                return self.promote(key, version);
+                self.promote(key, version)?;
+                return self.append_key_event(key, version, "promote_version");
             }
         }
         Ok(())

@@ -256,6 +256,16 @@ fn a_successor_uses_inherited_material_and_waits_for_its_own_chain() {
 }
 
 #[test]
+fn a_kit_that_is_a_members_hsm_does_not_count() {
+    let mut replica = guarded();
+    let public = public_keys(1).0;
+    replica.expect_ok(kit(41, |spare| spare.public = public));
+    let is_independent =
+        |number| backups::view::is_independent_kit(&replica.records, KitId(id(number)));
+    assert_eq!([40, 41, 42].map(|number| is_independent(number).unwrap()), [true, false, false]);
+}
+
+#[test]
 fn a_newer_list_reports_the_setting_and_can_drop_the_last_kit() {
     let mut restored = guarded();
     let mut live = restored.clone();

@@ -22,7 +22,7 @@ use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use self::staleness::LiveBackup;
+use self::staleness::{LiveBackup, Staleness};
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
 use super::backup_source::{Coverage, load};
@@ -61,8 +61,8 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     let kit = cli::kit::combine(&options.shares)?;
     // Ask first, because the cluster goes on storing changes while the drill runs.
     let live = match &client {
-        Some(client) => client.cluster().await.ok().and_then(LiveBackup::from_status),
-        None => None,
+        Some(client) => client.cluster().await.map(LiveBackup::from_status),
+        None => Ok(None),
     };
     print_stderr("[1/4] decrypting and verifying the backup");
     let loaded = tokio::task::block_in_place(|| load(&options.backup));
@@ -85,12 +85,16 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
         },
         Err(BackupFailure::Inconclusive(cause)) => return Err(CliError::local(cause)),
     };
-    if let Some(live) = live.filter(|_| report.passed) {
-        report.compare_with(&live, &options.backup.file);
+    if let Ok(Some(live)) = &live
+        && report.passed
+    {
+        report.compare_with(live, &options.backup.file);
     }
     let shown = global.show(&report, |report| facts(report.facts()));
     if let Some(client) = client {
         let record = async {
+            // Without the comparison, an abandoned destination could be recorded as passed.
+            live?;
             let mut result = report.to_record();
             // A damaged backup does not tell which cluster made it, so it counts as this one's.
             if !report.is_backup_identified() {
@@ -198,9 +202,17 @@ impl DrillReport {
             ));
             return;
         }
-        self.failure =
-            live.missing_from(source, &self.cluster_id, self.index, coverage.complete_at);
-        self.passed = self.failure.is_none();
+        let is_destination = live.is_destination(source);
+        match live.compare(is_destination, &self.cluster_id, self.index, coverage.complete_at) {
+            Staleness::Current => {}
+            Staleness::LaggingCopy(lag) => {
+                print_stderr(format_args!("note: {} counts as a copy: {lag}", source.display()));
+            }
+            Staleness::Stale(failure) => {
+                self.failure = Some(failure);
+                self.passed = false;
+            }
+        }
     }
 
     fn facts(&self) -> Vec<(&'static str, String)> {

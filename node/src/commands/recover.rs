@@ -81,14 +81,17 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             survivor.committed_index(),
             wire::Time(view::now(&survivor).map_err(text)?.0)
         ));
-        warn_of_newer_backup(&config, &survivor).await?;
+        let warning = newer_backup_warning(&config, &survivor).await?;
+        if let Some(warning) = &warning {
+            print_stderr(format_args!("warning: {warning}"));
+        }
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
         let member = recover.signers.sign_first_member(&config, keys, &survivor)?;
         let own_share = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
         let shares = import_keks(slot, &needed_epochs(&survivor)?, own_share).await?;
-        Ok::<_, CommandError>((survivor, member, shares))
+        Ok::<_, CommandError>((survivor, member, shares, warning))
     };
-    let (_, (survivor, member, shares)) = slot::with(&config, load_survivor).await?;
+    let (_, (survivor, member, shares, warning)) = slot::with(&config, load_survivor).await?;
     let options = SuccessorOptions {
         coverage: None,
         member,
@@ -105,7 +108,8 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             index: survivor.last_index(),
             last_term: survivor.term(),
         };
-        let successor = plan_successor(&storage, &predecessor, options, shares)?;
+        let mut successor = plan_successor(&storage, &predecessor, options, shares)?;
+        successor.warnings.extend(warning);
         dir.back_up_node_file(&local).map_err(text)?;
         let report = {
             let (files, all) = survivor.audit().map_err(text)?;
@@ -121,10 +125,13 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
     Ok(report.await.map_err(text)??.print()?)
 }
 
-/// Warns if the continuous backup has changes that this node lacks, which a recovery would lose.
-async fn warn_of_newer_backup(config: &Config, survivor: &SurvivingReplica) -> Result<(), String> {
+/// Returns a warning if the continuous backup may have changes that this node lacks, which a recovery would lose.
+async fn newer_backup_warning(
+    config: &Config,
+    survivor: &SurvivingReplica,
+) -> Result<Option<String>, String> {
     let cluster = view::cluster(survivor).map_err(text)?;
-    let Some((backup, cluster)) = config.backup.clone().zip(cluster) else { return Ok(()) };
+    let Some((backup, cluster)) = config.backup.clone().zip(cluster) else { return Ok(None) };
     let destination = backup.destination.open();
     let name = destination.to_string();
     let (sender, receiver) = tokio::sync::oneshot::channel();
@@ -132,17 +139,21 @@ async fn warn_of_newer_backup(config: &Config, survivor: &SurvivingReplica) -> R
     let list = move || sender.send(newest_stored_index(&destination, cluster.id));
     std::thread::Builder::new().name("list-backups".into()).spawn(list).map_err(text)?;
     let listed = timeout(LISTING_TIMEOUT, receiver).await.ok().and_then(Result::ok);
-    match listed.unwrap_or_else(|| Err(std::io::ErrorKind::TimedOut.into())) {
-        Ok(Some(index)) if index > survivor.last_index() => print_stderr(format_args!(
-            "warning: the backup in {name} goes up to {index}, so it may have keys and revocations \
-             that this node lacks. To keep them, use `strongroom restore` instead"
+    let progress = view::backup_progress(survivor).map_err(text)?;
+    let has_chain = progress.is_some_and(|progress| progress.head.is_some());
+    Ok(match listed.unwrap_or_else(|| Err(std::io::ErrorKind::TimedOut.into())) {
+        Ok(Some(index)) if index > survivor.last_index() => Some(format!(
+            "the backup in {name} goes up to {index}, so it may have keys and revocations that this \
+             node lacks. To keep them, use `strongroom restore` instead"
         )),
-        Ok(_) => {}
-        Err(error) => print_stderr(format_args!(
-            "warning: cannot check whether the backup in {name} is newer than this node: {error}"
+        Ok(None) if has_chain => Some(format!(
+            "the cluster's continuous backup is not in {name}, and may be newer than this node"
         )),
-    }
-    Ok(())
+        Ok(_) => None,
+        Err(error) => Some(format!(
+            "cannot check whether the backup in {name} is newer than this node: {error}"
+        )),
+    })
 }
 
 /// A voter of the old cluster, other than this node.

@@ -99,7 +99,7 @@ impl StorageOptions {
 pub(crate) struct PlannedSuccessor {
     plan: SuccessionPlan,
     changes: model::Changes,
-    warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
     pinned: TrustRoot,
     last_term: u64,
     token: Option<String>,
@@ -175,7 +175,8 @@ pub(crate) async fn import_keks(
                 return Err(format!(
                     "keys are wrapped under epoch {number} of the KEK, but neither this slot nor \
                      a supplied recovery kit has a share of it. `backup verify` lists the kits that open \
-                     a backup, and `restore` takes their shares with --kit-share"
+                     a backup, and `restore` takes their shares with --kit-share. An HSM that is a kit \
+                     or was a member needs the `node.name` that it had then"
                 ));
             }
             Some(_) | None => {}

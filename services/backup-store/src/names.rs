@@ -100,6 +100,11 @@ impl IncrementName {
         (parsed.after < parsed.index && parsed.to_string() == name).then_some(parsed)
     }
 
+    /// Returns the time in the name of an increment, even if a copy has added to that name.
+    pub(crate) fn time_in(name: &str) -> Option<Time> {
+        parse_time(name.strip_suffix(INCREMENT_EXTENSION)?.split('-').nth(2)?)
+    }
+
     /// Returns a text that sorts just before the names of all increments beyond `index`.
     pub(crate) fn bound_after(index: u64) -> String {
         format!("{:020}", index.saturating_add(1))

@@ -13,45 +13,64 @@ const COPY_LAG_MAX_MS: u64 = 60 * 60 * 1000;
 pub(super) struct LiveBackup {
     cluster_id: String,
     index: u64,
-    complete_at: Time,
+    /// `None` until the first chain is stored.
+    complete_at: Option<Time>,
     pub(super) destination: String,
 }
 
+/// What a drilled state lacks.
+#[derive(Debug)]
+pub(super) enum Staleness {
+    Current,
+    /// A copy is behind by an acceptable time.
+    LaggingCopy(String),
+    Stale(String),
+}
+
 impl LiveBackup {
-    /// Returns `None` if the cluster has no chain of increments.
+    /// Returns `None` if the cluster has no destination for increments.
     pub(super) fn from_status(status: ClusterStatus) -> Option<Self> {
         let chain = status.backups?.continuous?;
         Some(Self {
             cluster_id: status.cluster_id,
             index: chain.index,
-            complete_at: chain.complete_at?,
+            complete_at: chain.complete_at,
             destination: chain.destination?,
         })
     }
 
-    /// Describes what the most recent state in `source` lacks, if anything.
-    pub(super) fn missing_from(
+    /// Whether `source` names the destination itself, instead of a copy.
+    pub(super) fn is_destination(&self, source: &Path) -> bool {
+        let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        resolve(source) == resolve(Path::new(&self.destination))
+    }
+
+    /// Compares the most recent state of a folder or a bucket with what the cluster has stored.
+    pub(super) fn compare(
         &self,
-        source: &Path,
+        is_destination: bool,
         cluster_id: &str,
         index: u64,
         complete_at: Time,
-    ) -> Option<String> {
+    ) -> Staleness {
         let destination = &self.destination;
         if cluster_id != self.cluster_id {
-            return Some(format!(
+            return Staleness::Stale(format!(
                 "it is a backup of another cluster than {}, which backs up to {destination}",
                 self.cluster_id
             ));
         }
-        let is_copy = source != Path::new(destination);
-        let lag = self.complete_at.0.saturating_sub(complete_at.0);
-        (index < self.index && (!is_copy || lag > COPY_LAG_MAX_MS)).then(|| {
-            format!(
-                "it has the changes up to {complete_at}, but the cluster has stored those up to {} in {destination}",
-                self.complete_at
-            )
-        })
+        let Some(stored_at) = self.complete_at.filter(|_| index < self.index) else {
+            return Staleness::Current;
+        };
+        let message = format!(
+            "it has the changes up to {complete_at}, but the cluster has stored those up to {stored_at} in {destination}"
+        );
+        if is_destination || stored_at.0.saturating_sub(complete_at.0) > COPY_LAG_MAX_MS {
+            Staleness::Stale(message)
+        } else {
+            Staleness::LaggingCopy(message)
+        }
     }
 }
 
@@ -61,22 +80,28 @@ mod tests {
 
     #[test]
     fn only_a_copy_may_be_behind_and_by_at_most_an_hour() {
-        let live = LiveBackup {
+        let mut live = LiveBackup {
             cluster_id: "new".into(),
             index: 10,
-            complete_at: Time(COPY_LAG_MAX_MS + 1),
+            complete_at: Some(Time(COPY_LAG_MAX_MS + 1)),
             destination: "s3://kms/production".into(),
         };
-        for (source, cluster, index, at, is_stale) in [
-            ("s3://kms/production", "new", 10, COPY_LAG_MAX_MS + 1, false),
-            ("s3://kms/production", "new", 11, COPY_LAG_MAX_MS + 2, false),
-            ("s3://kms/production/", "new", 9, COPY_LAG_MAX_MS, true),
-            ("s3://kms/production", "old", 11, COPY_LAG_MAX_MS + 2, true),
-            ("copy", "new", 9, 1, false),
-            ("copy", "new", 9, 0, true),
+        for (source, cluster, index, at, expected) in [
+            ("s3://kms/production", "new", 10, COPY_LAG_MAX_MS + 1, "Current"),
+            ("s3://kms/production", "new", 11, COPY_LAG_MAX_MS + 2, "Current"),
+            ("s3://kms/production/", "new", 9, COPY_LAG_MAX_MS, "Stale"),
+            ("s3://kms/production", "old", 11, COPY_LAG_MAX_MS + 2, "Stale"),
+            ("copy", "new", 9, 1, "LaggingCopy"),
+            ("copy", "new", 9, 0, "Stale"),
         ] {
-            let missing = live.missing_from(Path::new(source), cluster, index, Time(at));
-            assert_eq!(missing.is_some(), is_stale, "{source} {cluster} {index} {at}");
+            let result =
+                live.compare(live.is_destination(Path::new(source)), cluster, index, Time(at));
+            assert!(
+                format!("{result:?}").starts_with(expected),
+                "{source} {index} {at}: {result:?}"
+            );
         }
+        live.complete_at = None;
+        assert!(matches!(live.compare(false, "old", 11, Time(0)), Staleness::Stale(_)));
     }
 }

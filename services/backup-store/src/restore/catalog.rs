@@ -78,7 +78,7 @@ impl Catalog {
         let other_clusters = describe_clusters(&chains, &others);
         let chains =
             select_cluster(chains, cluster, &mut ignored).map_err(|cause| unusable(&cause))?;
-        let misplaced = misplaced_increments(destination, &entries);
+        let misplaced = misplaced_increments(destination, &entries, &chains);
         Ok(Self { chains, ignored, other_clusters, misplaced })
     }
 
@@ -125,18 +125,29 @@ impl Catalog {
     }
 }
 
-/// Finds the increments that a copy has moved to the top level, or into a renamed folder.
-fn misplaced_increments(destination: &Destination, top_level: &[Entry]) -> Vec<(Time, String)> {
-    let renamed = top_level.iter().filter(|entry| {
-        entry.name().to_lowercase().contains("strongroom-")
-            && !entry.path.ends_with(BACKUP_EXTENSION)
-            && ChainName::parse(entry.name()).is_none()
-    });
+/// Finds the increments that a copy has put into the top level, a renamed folder or a nested copy
+/// of the destination.
+fn misplaced_increments(
+    destination: &Destination,
+    top_level: &[Entry],
+    chains: &[Chain],
+) -> Vec<(Time, String)> {
     // Listing fails if the entry is a file.
-    let nested: Vec<_> =
-        renamed.flat_map(|entry| destination.list(&entry.path, None).unwrap_or_default()).collect();
-    let describe = |file: &Entry| Some((IncrementName::parse(file.name())?.at, file.path.clone()));
-    top_level.iter().chain(&nested).filter_map(describe).collect()
+    let list = |entry: &Entry| destination.list(&entry.path, None).unwrap_or_default();
+    let is_unknown = |entry: &&Entry| {
+        !entry.name().starts_with("audit-")
+            && ![BACKUP_EXTENSION, INCREMENT_EXTENSION].iter().any(|end| entry.path.ends_with(end))
+            && ChainName::parse(entry.name()).is_none()
+    };
+    let cluster = chains.iter().find_map(|chain| chain.cluster);
+    let is_own_chain = |entry: &&Entry| {
+        ChainName::parse(entry.name()).is_some_and(|chain| Some(chain.cluster) == cluster)
+    };
+    let nested: Vec<_> = top_level.iter().filter(is_unknown).flat_map(list).collect();
+    let newest = nested.iter().filter(is_own_chain).max_by_key(|entry| entry.name());
+    let deeper = newest.map(list).unwrap_or_default();
+    let describe = |file: &Entry| Some((IncrementName::time_in(file.name())?, file.path.clone()));
+    top_level.iter().chain(&nested).chain(&deeper).filter_map(describe).collect()
 }
 
 /// Describes a full backup that has no increments. The inner error says why the file is ignored.

@@ -241,9 +241,11 @@ impl ScheduledBackups {
         };
         if let Some(chain) = current {
             let drill = handles.local.read(|view| view::last_drill(view))?;
-            // A node cannot decrypt its chain, so only a drill can find a damaged file in it.
-            let has_failed_drill =
-                drill.is_some_and(|drill| !drill.result.has_passed() && drill.at > chain.record.at);
+            // A node cannot decrypt its chain, so only a drill can find a damaged file in it. A
+            // chain's time has whole seconds.
+            let has_failed_drill = drill.is_some_and(|drill| {
+                !drill.result.has_passed() && drill.at.0 / 1000 > chain.record.at.0 / 1000
+            });
             if !has_failed_drill && !needs_new_chain(&chain.head, chain.record.base_bytes, &chains)
             {
                 watch.interrupted_since = None;

@@ -187,9 +187,11 @@ async fn a_chain_has_each_change_and_stops_at_a_chosen_time() {
 
     // A copy may rename the folder of the increments, or leave it out of their paths.
     let chain = test.chains("backups").pop().unwrap();
-    for (copy, subfolder) in
-        [("renamed", format!("{} (1)", file_name(&chain))), ("flat", String::new())]
-    {
+    for (copy, subfolder) in [
+        ("renamed", format!("{} (1)", file_name(&chain))),
+        ("nested", format!("copy/{}", file_name(&chain))),
+        ("flat", String::new()),
+    ] {
         let target = test.path(copy).join(subfolder);
         fs::create_dir_all(&target).unwrap();
         let base = &newest.chain.as_ref().unwrap().full_backup;

@@ -144,11 +144,7 @@ async fn a_drill_finds_a_missing_end_and_the_cluster_starts_a_new_chain() {
         files.collect::<BTreeSet<_>>()
     };
     let share = list(&cluster.folder().join("kit")).pop_first().unwrap();
-    let drill = format!(
-        "backup drill {} -i identity --share {} --record",
-        folder.display(),
-        share.display()
-    );
+    let drill = format!("backup drill ./backup -i identity --share {} --record", share.display());
     await_stored(&cluster).await;
     let chain = folder.join(names(&folder).iter().rfind(|name| !name.contains('.')).unwrap());
     let kept = list(&chain);
@@ -158,6 +154,8 @@ async fn a_drill_finds_a_missing_end_and_the_cluster_starts_a_new_chain() {
         fs::remove_file(file).unwrap();
     }
 
+    // A chain from the same second as the drill counts as its replacement.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     let before = names(&folder).len();
     let printed = run_cli(&cluster, &drill, 2);
     assert!(printed.contains("but the cluster has stored those up to"), "{printed}");
@@ -193,6 +191,7 @@ async fn a_spare_hsm_restores_alone_and_a_kit_change_reports_a_stalled_backup() 
 
     let line = format!("restore --config {config} --from saved --identity identity {operator}");
     let output = run_cli(&cluster, &line, 0);
+    assert!(output.contains("the recovery kit spare is this node's own HSM now"), "{output}");
     let restored: Value =
         serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
     let builder = client::Client::builder([spare.listen_addresses[0].to_string()]);
