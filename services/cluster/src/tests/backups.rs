@@ -77,7 +77,11 @@ impl BackupCluster {
     async fn restart(&mut self, node: NodeId) {
         let stopped = self.cluster.stop_node(node).await;
         self.cluster.restart_node(&stopped, "127.0.0.1:0").await;
-        self.cluster.wait_until("a node leads", |cluster| cluster.try_leader().is_some()).await;
+        // A single node leads before its first check of the HSM has finished.
+        let can_serve = |cluster: &TestCluster| {
+            cluster.try_leader().is_some_and(|leader| leader.unwrapper.can_unwrap())
+        };
+        self.cluster.wait_until("a leader can unwrap", can_serve).await;
     }
 
     fn path(&self, name: &str) -> PathBuf {
