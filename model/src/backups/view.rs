@@ -66,7 +66,7 @@ pub fn covering_kits(records: &dyn Records) -> Result<Vec<KitId>, StateReadError
 }
 
 /// Whether a kit would survive the loss of every node: it is registered, and is not a member's HSM.
-/// A spare HSM becomes one when a backup is restored on it.
+/// A spare HSM becomes a member's HSM when a backup is restored on it.
 pub(crate) fn is_independent_kit(records: &dyn Records, id: KitId) -> Result<bool, StateReadError> {
     let kit = kits::view::kit(records, id)?;
     let Some(kit) = kit.and_then(|kit| trust::decode::<KitStatement>(&kit.statement).ok()) else {

@@ -125,7 +125,8 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
     Ok(report.await.map_err(text)??.print()?)
 }
 
-/// Returns a warning if the continuous backup may have changes that this node lacks, which a recovery would lose.
+/// Returns a warning if the continuous backup may have changes that this node lacks, which a
+/// recovery would lose.
 async fn newer_backup_warning(
     config: &Config,
     survivor: &SurvivingReplica,

@@ -166,8 +166,8 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {
 }
 
 /// Returns a KEK from the backup, wrapped so that this node's HSM can import it. If the HSM
-/// belonged to a member of the old cluster or is a recovery kit, the backup already has such a copy. Otherwise the KEK
-/// is decrypted with the recovery kit and wrapped for this HSM.
+/// belonged to a member of the old cluster or is a recovery kit, the backup already has such a copy.
+/// Otherwise the KEK is decrypted with the recovery kit and wrapped for this HSM.
 fn find_share(
     records: &impl Records,
     keys: &NodeKeys,

@@ -11,7 +11,7 @@ use crate::credentials::sessions::SESSION_TTL_MAX;
 use crate::escalation::EscalationCheck;
 use crate::validate;
 
-/// Parses a requester, and fails if it does not exist.
+/// Parses a principal or group that may request certificates, and fails if it does not exist.
 pub fn parse(authz: &AuthorizationContext<'_>, text: &str) -> Result<RoleHolder, Error> {
     let holder = validate::holder(authz, "requesters", text)?;
     validate::check_exists(authz, "requesters", &holder)?;

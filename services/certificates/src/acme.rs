@@ -45,7 +45,8 @@ impl CertificateService {
     ) -> Result<(MachineId, AcmeObject), Error> {
         let jws = Jws::parse(body.as_bytes()).map_err(|_| Error::Unauthenticated)?;
         let (directory, resource) = AcmeResource::parse(&jws.url).ok_or(Error::Unauthenticated)?;
-        // The guards depend on the action, which the receiving node has chosen.
+        // The node that received the request chose `request.action`, which selects the guards. It must
+        // match the URL that the client signed.
         if resource.action() != request.action {
             return Err(Error::Unauthenticated);
         }

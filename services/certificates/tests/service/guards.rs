@@ -122,7 +122,7 @@ fn a_forbid_stops_both_kinds_of_acme_revocation() {
     assert!(account.revoke(&first.der).unwrap_err().is_denial());
     assert!(account.revoke_with_its_key(&second).unwrap_err().is_denial());
 
-    // A receiving node cannot avoid the guards by naming another action.
+    // A node that forwards a revocation cannot skip its guards by labelling it as another action.
     let jws = account.request(AcmeResource::RevokeCertificate, &json!({"certificate": ""}));
     let request = requests::ReadAcme { jws };
     assert_eq!(root.send(&request).err(), Some(Error::Unauthenticated));

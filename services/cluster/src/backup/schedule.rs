@@ -290,7 +290,8 @@ impl ScheduledBackups {
             let is_needed =
                 (self.increments().is_some() && progress.is_some()) || self.is_required();
             if is_needed {
-                // The state records no lag until some node has begun the continuous backup.
+                // There is no progress record until some node has begun the continuous backup. Until
+                // then, the lag is the time for which key versions have waited for a backup.
                 let released = local.read(|view| view::is_released_through(view, u64::MAX));
                 let is_pending = released.is_ok_and(|is_released| !is_released);
                 pending_since = pending_since.or(Some(local.now())).filter(|_| is_pending);
