@@ -128,6 +128,18 @@ impl Catalog {
         }
         Ok(misnamed)
     }
+
+    /// Returns the increments of the chain that was started last. Those that
+    /// [`Self::list_increments`] has skipped are listed now.
+    pub(super) fn latest_increments(&self, destination: &Destination) -> io::Result<Vec<Entry>> {
+        let Some(chain) = self.chains.iter().max_by_key(|chain| chain.folder) else {
+            return Ok(Vec::new());
+        };
+        match chain.folder.filter(|_| chain.increments.is_empty()) {
+            Some(folder) => destination.list(&folder.to_string(), None),
+            None => Ok(chain.increments.values().cloned().collect()),
+        }
+    }
 }
 
 /// Finds the increments that a copy has put into the top level, a renamed folder or a nested copy

@@ -92,6 +92,22 @@ impl BackupReader<'_> {
                          that is named like its full backup, with `-` and the cluster's id in place of `.age`";
             self.tolerate(BackupFailure::damaged(&source.locate(path), &cause), &mut problems)?;
         }
+        // The replicated clock never goes back, so such an increment belongs to another history.
+        let is_other_history = |name: IncrementName| {
+            name.index <= loaded.summary.index && loaded.complete_at < name.at && name.at <= until
+        };
+        let latest = catalog.latest_increments(source);
+        let latest = latest.map_err(|error| BackupFailure::inconclusive(source, &error))?;
+        if let Some(file) = latest
+            .iter()
+            .find(|file| IncrementName::parse(file.name()).is_some_and(is_other_history))
+        {
+            let cause = "this increment is more recent than others with a higher log index, so the \
+                         cluster was started from an old copy of its data. To use the more recent \
+                         changes, copy only this folder and its full backup to an empty folder";
+            let failure = BackupFailure::damaged(&source.locate(&file.path), &cause);
+            self.tolerate(failure, &mut problems)?;
+        }
         let chain = ChainSummary {
             full_backup: base.path,
             increments: applied.len(),

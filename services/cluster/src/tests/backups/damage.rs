@@ -46,6 +46,13 @@ async fn gaps_and_damaged_increments_are_named() {
     let renamed = chain.join("copy.increment");
     fs::rename(last, &renamed).unwrap();
     expect(&renamed, "renamed", &["a", "b"]);
+    // A cluster that starts from an old copy of its data uses the same log indexes again.
+    let mut parts: Vec<_> = file_name(middle).split('-').collect();
+    parts[2] = "20990101T000000.000Z";
+    parts[4] = "000000000000.increment";
+    let repeated = chain.join(parts.join("-"));
+    fs::copy(middle, &repeated).unwrap();
+    expect(&repeated, "an old copy of its data", &["a", "b", "c"]);
 
     let mut plaintext = Vec::new();
     let mut reader = DecryptingReader::start(&test.identities, &originals[last][..]).unwrap();
