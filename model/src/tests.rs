@@ -27,6 +27,7 @@ mod key_names;
 mod keys;
 mod kits;
 mod kmip;
+mod later_revocations;
 mod lifecycle;
 mod members;
 mod operators;

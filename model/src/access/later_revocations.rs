@@ -14,8 +14,8 @@ use crate::machine::records::parse;
 use crate::machine::{Record, Records, StateReadError, tables};
 use crate::succession::pages;
 use crate::{
-    AcmeBinding, CertificateProfile, Issuer, Key, KeyVersion, Kit, NamespaceRecord, Revocation,
-    view,
+    AcmeBinding, Alias, CertificateProfile, Issuer, Key, KeyVersion, Kit, NamespaceRecord,
+    Revocation, view,
 };
 
 /// The tables in which deleting or changing a record can be a revocation, apart from those of rules.
@@ -49,6 +49,9 @@ pub fn later_revocations(
     visit_differing(earlier, later, &[tables::KEY], &mut |record, _| found.key(record))?;
     visit_differing(earlier, later, &[tables::VERSION], &mut |record, after| {
         found.version(record, after)
+    })?;
+    visit_differing(earlier, later, &[tables::ALIAS], &mut |record, after| {
+        found.alias(record, after)
     })?;
     visit_differing(earlier, later, &GRANTING_TABLES, &mut |record, after| {
         found.credential(record, after)
@@ -111,6 +114,7 @@ impl Comparison<'_> {
             (new.protect_from > old.protect_from, "protect_from raised"),
             (new.rules.is_policy_only && !old.rules.is_policy_only, "policy_only set"),
             (new.limits != old.limits, "limits changed"),
+            (new.activate_at != old.activate_at, "activate_at changed"),
             (new.deactivate_at != old.deactivate_at, "deactivate_at changed"),
             (after.labels != before.labels, "labels changed"),
             (after.deletion_protection && !before.deletion_protection, "deletion_protection set"),
@@ -131,15 +135,42 @@ impl Comparison<'_> {
         let before: KeyVersion = parse(&name, &record.1)?;
         let after: KeyVersion = parse(&name, &value)?;
         let is_compromised = after.phase.compromise().is_some() && before.phase != after.phase;
-        if (is_compromised || is_restriction(before.state.kind(), after.state.kind()))
+        let is_restricted =
+            is_compromised || is_restriction(before.state.kind(), after.state.kind());
+        // A disabled version keeps its state when its material is deleted.
+        let is_deleted = before.wrapped.is_some()
+            && after.wrapped.is_none()
+            && after.state.destroyed_at().is_none();
+        if (is_restricted || is_deleted)
             && let Some(key) = self.later_key(tables::parse_version_at(&name, 1)?.0)?
             && key.state.destroyed_at().is_none()
         {
             let subject = format!("key {}/{} version {}", key.namespace, key.name, after.version);
-            self.add(&subject, &after.state.kind());
+            if is_restricted {
+                self.add(&subject, &after.state.kind());
+            }
             if is_compromised {
                 self.add(&subject, &State::Compromised);
             }
+            if is_deleted {
+                self.add(&subject, &"imported material deleted");
+            }
+        }
+        Ok(())
+    }
+
+    /// An alias that returns to its old key makes applications protect new data with that key.
+    fn alias(&mut self, record: &Record, after: Option<Record>) -> Result<(), StateReadError> {
+        let before: Alias = parse(&record.0, &record.1)?;
+        let change = match after.map(|(name, value)| parse::<Alias>(&name, &value)).transpose()? {
+            Some(after) if after.key_id == before.key_id => return Ok(()),
+            Some(after) => format!("moved to the key {}", after.key),
+            None => "deleted".to_owned(),
+        };
+        if let Some(key) = view::key_by_id(self.earlier, before.key_id)? {
+            let subject =
+                format!("alias {} of the key {}/{}", before.name, key.namespace, key.name);
+            self.add(&subject, &change);
         }
         Ok(())
     }
