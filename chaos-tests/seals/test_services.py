@@ -298,8 +298,9 @@ def test_a_node_does_not_seal_itself(site: Site, google: Google) -> None:
 def test_reseal_rejects_a_key_that_only_another_file_names(site: Site, google: Google) -> None:
     seal = google.seal()
     node = Node(site, "n1", seal).start()
-    copy = site.file(node.config[1].read_text().replace(seal["key"], google.seal("new")["key"]))
-    assert "names another key" in site.fail("hsm", "reseal", "--config", copy)
+    for old, new in ((seal["key"], google.seal("new")["key"]), (seal["endpoint"], f"{seal['endpoint']}/other")):
+        copy = site.file(node.config[1].read_text().replace(old, new))
+        assert "names another key" in site.fail("hsm", "reseal", "--config", copy)
 
 
 def test_drain_refuses_while_the_alert_is_raised(site: Site, google: Google) -> None:

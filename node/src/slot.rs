@@ -13,7 +13,7 @@ use wire::HsmKind;
 use crate::config::{Config, Token};
 use pin::TokenPin;
 pub(crate) use pin_file::PinFileWatch;
-pub(crate) use seal_monitor::SealMonitor;
+pub(crate) use seal_monitor::{SealMonitor, qualified_key};
 pub(crate) use sealed_pin::SealedPinError;
 use sealed_pin::{Pin, SealedToken};
 

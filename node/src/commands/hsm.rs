@@ -162,7 +162,7 @@ async fn retry_pin(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
 
 async fn reseal(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
     let token = Config::read(config).map_err(text)?.hsm.token;
-    let key = admin_at(config)?.reseal(token.seal_key()).await?;
+    let key = admin_at(config)?.reseal(slot::qualified_key(&token).as_deref()).await?;
     cli::print(&format!("the PIN is sealed by {key}")).map_err(text)
 }
 

@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, timeout};
 
 use super::sealed_pin::{Pin, SealedPinError, SealedToken};
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, Token};
 use crate::metrics::SEAL_HEALTHY;
 
 const CHECK_INTERVAL: Duration = Duration::from_hours(24);
@@ -35,7 +35,7 @@ pub(crate) enum SealCheckError {
     Renamed(String),
     #[error("hsm.seal.endpoint must not be this node, which could then never start again")]
     OwnEndpoint,
-    #[error("the server reads {}, which names another key: change that file", .0.display())]
+    #[error("the server reads {}, which names another key or service: change that file", .0.display())]
     OtherKey(PathBuf),
     #[error("the node's PIN does not open the token in `hsm.path`: {0}")]
     Token(hsm::OpenError),
@@ -89,9 +89,11 @@ impl SealMonitor {
         }
     }
 
-    /// Reseals for a command, which may have read `key` from another file than the server's.
+    /// Reseals for a command, which may have read its [`qualified_key`] from another file than the
+    /// server's.
     pub(crate) async fn reseal_to(&self, key: Option<&str>) -> Result<String, SealCheckError> {
-        if Config::read(&self.config_file).is_ok_and(|config| config.hsm.token.seal_key() != key) {
+        let is_other = |config: Config| qualified_key(&config.hsm.token).as_deref() != key;
+        if Config::read(&self.config_file).is_ok_and(is_other) {
             return Err(SealCheckError::OtherKey(self.config_file.clone()));
         }
         self.reseal().await
@@ -155,6 +157,12 @@ impl SealMonitor {
         }
         Ok(())
     }
+}
+
+/// Names the outside key together with its service, or returns `None` if `token` is not sealed.
+pub(crate) fn qualified_key(token: &Token) -> Option<String> {
+    let Token::Sealed { seal, .. } = token else { return None };
+    Some(format!("{} {}", seal.location(), token.seal_key()?))
 }
 
 /// Returns the configured token if `pin` opens it. Another token's sealed PIN must never be replaced.

@@ -78,6 +78,18 @@ impl SealConfig {
         }
     }
 
+    /// Describes where [`Self::key`] is looked up, without the credentials. Keys of the same name in
+    /// two locations are different keys.
+    pub fn location(&self) -> String {
+        let scope = match &self.service {
+            SealService::Aws { region, .. } => region.as_str(),
+            SealService::Vault(login) => login.namespace.as_deref().unwrap_or_default(),
+            SealService::Gcp(_) | SealService::Azure(_) => "",
+        };
+        let endpoint = self.endpoint.as_ref().map(ToString::to_string).unwrap_or_default();
+        format!("{} {endpoint} {scope}", self.kind())
+    }
+
     /// Checks the notation of a key for the service `kind`. The error starts with "must".
     pub fn check_key(kind: &str, key: &str) -> Result<(), impl std::error::Error + use<>> {
         match kind {

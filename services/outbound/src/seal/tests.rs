@@ -38,3 +38,28 @@ fn an_azure_token_is_for_the_cloud_of_the_vault() {
         assert_eq!(azure::domain_of(&Endpoint::https(host)), expected);
     }
 }
+
+#[test]
+fn the_location_depends_on_the_server_but_not_on_the_credentials() {
+    let location = |host: &str, namespace: Option<&str>, token_file: &str| {
+        let login = VaultLogin {
+            token_file: token_file.into(),
+            role: None,
+            auth_mount: "kubernetes".into(),
+            namespace: namespace.map(str::to_owned),
+        };
+        let config = SealConfig {
+            service: SealService::Vault(login),
+            key: "transit/kms".into(),
+            endpoint: Some(Endpoint::https(host)),
+            auth_endpoint: None,
+            ca_file: None,
+            proxy: None,
+        };
+        config.location()
+    };
+    let old = location("old.example", None, "token");
+    assert_eq!(old, location("old.example", None, "other-token"));
+    assert_ne!(old, location("new.example", None, "token"));
+    assert_ne!(old, location("old.example", Some("team"), "token"));
+}
