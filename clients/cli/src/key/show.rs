@@ -24,7 +24,7 @@ pub(crate) fn explain_late_backup(backed_up: Option<bool>) {
     if backed_up == Some(false) {
         notice(
             "the new key material is not backed up yet, so `backup_before_use` keeps it out of use. \
-             The change completes by itself when the backup catches up: see `strongroom status`",
+             It becomes usable when the backup catches up: see `strongroom status`",
         );
     }
 }
