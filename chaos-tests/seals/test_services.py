@@ -129,6 +129,18 @@ def test_a_copy_of_the_volume_does_not_open(site: Site, google: Google) -> None:
     copy.start()
 
 
+def test_a_token_that_is_put_back_needs_its_own_sealed_pin(site: Site, google: Google) -> None:
+    node = Node(site, "n1", google.seal()).start()
+    node.kill()
+    token = node.token.rename(node.home / "token")
+    node.start().kill()
+    token.replace(node.token)
+    assert f"{node.sealed_pin}.old-*" in site.fail("server", *node.config)
+    (kept,) = node.volume.glob("token.sealed-pin.old-*")
+    kept.replace(node.sealed_pin)
+    node.start()
+
+
 def test_a_first_start_survives_a_kill_at_each_call(site: Site, google: Google) -> None:
     seal = google.seal()
     # The first two calls seal the new PIN, and the next two reseal it. Each follows a login.

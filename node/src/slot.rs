@@ -104,7 +104,11 @@ pub(crate) async fn log_in(
         deadline: config.hsm.deadline,
         ..hsm::PoolOptions::default()
     };
-    let opened = tokio::task::spawn_blocking(move || Slot::open(token, options)).await??;
+    let opened = tokio::task::spawn_blocking(move || Slot::open(token, options)).await?;
+    let opened = match (opened, SealedToken::configured(config)) {
+        (Err(OpenError::WrongPin), Some(sealed)) => return Err(sealed.wrong_pin_error().into()),
+        (opened, _) => opened?,
+    };
     Ok((remark.into_iter().fold(opened, Slot::with_remark), sealed_pin))
 }
 

@@ -7,7 +7,7 @@ use hsm::OpenError;
 use crate::admin::AdminClientError;
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
-use crate::slot::SlotError;
+use crate::slot::{SealedPinError, SlotError};
 
 /// The `--sysexits` option, for commands run by systemd. Without it, every failure exits with 1.
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
@@ -103,7 +103,10 @@ impl ExitKind {
     }
 
     pub(crate) fn from_slot_error(error: &SlotError) -> Self {
-        if matches!(error, SlotError::Seal(crate::slot::SealedPinError::Missing(_))) {
+        if matches!(
+            error,
+            SlotError::Seal(SealedPinError::Missing(_) | SealedPinError::OtherToken(_))
+        ) {
             return Self::Configuration;
         }
         let SlotError::Open(error) = error else { return Self::Transient };

@@ -27,6 +27,12 @@ pub(crate) enum SealedPinError {
          restore that file or the earlier [hsm] section, or else replace the node", .0.display()
     )]
     Missing(PathBuf),
+    #[error(
+        "the sealed PIN {0} belongs to another token. If you have put an earlier token back, \
+         replace that file with the token's own, which a start without the token has renamed to \
+         {0}.old-*"
+    )]
+    OtherToken(String),
     #[error("{}: {source}", path.display())]
     File { path: PathBuf, source: io::Error },
     #[error("cannot generate a PIN: {0}")]
@@ -111,6 +117,11 @@ impl<'a> SealedToken<'a> {
             print_stderr(format_args!("warning: the node can start, but cannot reseal: {error}"));
         }
         Ok(pin)
+    }
+
+    /// Explains why the token has rejected the PIN that was unsealed for it.
+    pub(super) fn wrong_pin_error(&self) -> SealedPinError {
+        SealedPinError::OtherToken(self.file().display().to_string())
     }
 
     /// Fails unless the stored copy decrypts to `pin`.
