@@ -173,6 +173,12 @@ impl<'a> AuthorizationContext<'a> {
         }
     }
 
+    /// Like [`Self::policy_context`], for a use of the primary version of the key `name`.
+    pub fn primary_version_context(&self, name: &KeyName) -> Result<Context<'a>, Error> {
+        let version = self.key(name)?.map_or(0, |key| key.primary.0);
+        Ok(Context { version, ..self.policy_context() })
+    }
+
     /// Fails unless the caller also has the permission `right` on `scope`.
     pub fn require(&self, right: Right, scope: &Scope, context: Context<'_>) -> Result<(), Error> {
         self.require_on(&self.load_resource(scope)?, right, context)

@@ -4,7 +4,7 @@
 
 use crypto::x509::{CertificateRequest, Holder, NameConstraints, Subject};
 use model::{CaName, Records, SignIntermediate, view};
-use model_types::{Effect, Name, Right, Span, SubjectName, SubjectRules};
+use model_types::{Effect, Name, Right, Span, SubjectName, SubjectRules, ca_key_name};
 use pipeline::{AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext};
 use values::certificates as messages;
 
@@ -29,14 +29,15 @@ impl CertificateService {
     ) -> Result<ChangeResponse<messages::IssuedCertificate>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let scope = &authz.resource().scope;
-            let context = authz.policy_context();
+            let context = authz.primary_version_context(&ca_key_name(name))?;
             let ca = load_ca(authz, &authz.request().namespace, name)?;
-            if !authz.is_allowed(Right::ExportKey, scope)? {
+            let permission = authz.require(Right::ExportKey, scope, context);
+            if matches!(permission, Err(Error::Forbidden)) {
                 return Err(Error::ForbiddenBySetting(format!(
                     "an external intermediate issues without an audit record, so a policy must permit you `export_key` on the key ca-{name}"
                 )));
             }
-            authz.require(Right::ExportKey, scope, context)?;
+            permission?;
             for effect in [Effect::Sign, Effect::ReleaseMaterial] {
                 authz.check_effect((Right::StoreCertificate, effect), scope, context)?;
             }

@@ -367,11 +367,8 @@ fn find_certifier(
             let namespace = &authz.request().namespace;
             let scope = Scope::Key(namespace.clone(), ca_key_name(parent));
             authz.require(Right::StoreCertificate, &scope, authz.policy_context())?;
-            authz.check_effect(
-                (Right::StoreCertificate, Effect::Sign),
-                &scope,
-                authz.policy_context(),
-            )?;
+            let context = authz.primary_version_context(&ca_key_name(parent))?;
+            authz.check_effect((Right::StoreCertificate, Effect::Sign), &scope, context)?;
             let signer = Signer::load(keys, authz, load_ca(authz, namespace, parent)?)?;
             signer.check_path_length()?;
             Ok(Certifier::Parent(Box::new(signer), ttl.unwrap_or(INTERMEDIATE_TTL)))

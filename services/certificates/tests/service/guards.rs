@@ -127,6 +127,23 @@ fn every_signature_is_charged_to_the_quota_and_can_be_forbidden() {
 }
 
 #[test]
+fn a_forbid_of_one_version_stops_every_signature_until_a_rollover() {
+    let node = TestNode::start();
+    let root = create_ca(&node);
+    let routes = routes(&node, &root);
+    let text = r#"forbid(principal, action in Action::"any_sign", resource) when { context.version == 1 };"#;
+    root.put_policy(RequestTarget::Key(key_name("ca-a")), "no", text).unwrap();
+    for (route, sign) in &routes {
+        assert!(sign().is_err_and(|error| error.is_denial()), "{route}");
+    }
+    let options = RollOverCa { ttl: None };
+    root.send(&requests::RollOverCa { ca: name("a"), options, keeps_subject: false }).unwrap();
+    for (route, sign) in &routes {
+        assert_eq!(sign(), Ok(()), "{route}");
+    }
+}
+
+#[test]
 fn a_forbid_stops_both_kinds_of_acme_revocation() {
     let node = TestNode::start();
     let root = create_ca(&node);

@@ -89,6 +89,22 @@ fn an_external_intermediate_is_constrained_and_needs_the_permission_to_export() 
 }
 
 #[test]
+fn policies_see_the_version_that_signs_an_external_intermediate() {
+    let node = start(model::FORMAT);
+    let root = create_ca(&node);
+    permit_export(&root);
+    for group in ["any_sign", "export_keys"] {
+        for (clause, expected) in [("when", "forbidden"), ("unless", "ok")] {
+            let text = format!(
+                r#"forbid(principal, action in Action::"{group}", resource) {clause} {{ context.version == 1 }};"#
+            );
+            root.put_policy(RequestTarget::Namespace, "no", &text).unwrap();
+            assert_eq!(sign_intermediate(&root).code(), expected, "{text}");
+        }
+    }
+}
+
+#[test]
 fn an_external_intermediate_cannot_have_another_spelling_of_its_roots_subject() {
     let node = start(model::FORMAT);
     let root = node.root();
