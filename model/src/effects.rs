@@ -7,9 +7,12 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use model_types::{Effect, Scope, Time};
+use model_types::{Effect, Scope, Time, ca_key_name};
 
-use crate::{Change, Key, Principal, ReadSetEntry, Records, Reject, StateReadError, view};
+use crate::{
+    CaChange, Change, Key, Principal, ReadSetEntry, Records, Reject, SetCaCertificate,
+    StateReadError, view,
+};
 
 /// What a change would do to the current state.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +55,7 @@ impl Change {
             Self::Cluster(change) if settings::removes_safeguard(records, change)? => {
                 BTreeSet::from([(Scope::Cluster, Effect::RemoveSafeguard)])
             }
+            Self::Ca(CaChange::SetCaCertificate(change)) => certificate_effects(records, change)?,
             // These changes have no effects besides those of their permissions.
             Self::Policy(_)
             | Self::Issuer(_)
@@ -75,4 +79,17 @@ impl Change {
         };
         Ok(ChangeEffects { effects, ..ChangeEffects::default() })
     }
+}
+
+/// The certificate of a newer version of a CA's key makes that version primary.
+fn certificate_effects(
+    records: &dyn Records,
+    change: &SetCaCertificate,
+) -> Result<BTreeSet<(Scope, Effect)>, StateReadError> {
+    let namespace = &change.ca.namespace;
+    let name = ca_key_name(&change.ca.name);
+    let key = view::key(records, namespace, &name)?;
+    let promotes = key.is_some_and(|key| change.version > key.primary);
+    let rotation = (Scope::Key(namespace.clone(), name), Effect::Rotate);
+    Ok(promotes.then_some(rotation).into_iter().collect())
 }

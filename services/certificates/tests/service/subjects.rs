@@ -168,6 +168,39 @@ fn a_chain_without_its_root_does_not_count_as_another_root() {
 }
 
 #[test]
+fn storing_the_certificate_of_a_newer_key_is_a_rotation() {
+    let node = start(model::FORMAT);
+    let root = create_ca(&node);
+    permit_export(&root);
+    let new = CreateCa {
+        name: "c".into(),
+        subject: "CN=c".into(),
+        external: true,
+        ..CreateCa::default()
+    };
+    root.send(&requests::CreateCa { new }).unwrap();
+    let certify_newest_key = || {
+        let new = SignIntermediate {
+            csr: root.send(&requests::ShowCaCsr { ca: name("c") }).unwrap().value.csr,
+            dns_domains: vec!["shop.example".into()],
+            ..SignIntermediate::default()
+        };
+        root.send(&requests::SignIntermediate { ca: name("a"), new }).unwrap().value
+    };
+    let first = certify_newest_key();
+    let options = RollOverCa { ttl: None };
+    root.send(&requests::RollOverCa { ca: name("c"), options, keeps_subject: false }).unwrap();
+    let second = certify_newest_key();
+    let text = r#"forbid(principal, action in Action::"any_rotate", resource);"#;
+    root.put_policy(RequestTarget::Namespace, "no", text).unwrap();
+    let store = |issued: IssuedCertificate| {
+        let new = SetCaCertificate { certificate: issued.certificate, chain: issued.chain };
+        root.send(&requests::SetCaCertificate { ca: name("c"), new }).code()
+    };
+    assert_eq!([first, second].map(store), ["ok", "forbidden"]);
+}
+
+#[test]
 fn both_kinds_wait_for_the_end_of_an_upgrade() {
     let node = start(model::FORMAT_6);
     let root = create_ca(&node);
