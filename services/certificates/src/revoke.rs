@@ -10,7 +10,7 @@ use crate::CertificateService;
 use crate::chain::load_chain;
 use crate::issuance_record::{Issuance, OWNER_SEARCH_TIME, Recipient, SEARCH_TIME};
 use crate::issue::PARENT_PRINCIPAL;
-use crate::service::load_ca;
+use crate::service::{enabled_version, load_ca};
 use crate::signer::first_certificate;
 
 /// A certificate that the caller may revoke, as far as the state tells.
@@ -102,6 +102,14 @@ impl CertificateService {
         }
         if target.serial.expires_at() < self.local.now() {
             warnings.push("the certificate has already expired".into());
+        }
+        let version = target.serial.version();
+        let signer = self.local.read(|view| enabled_version(view, (target.key, version)));
+        if matches!(signer, Ok(None)) {
+            warnings.push(format!(
+                "version {version} of the CA's key is disabled or destroyed, so it signs no revocation list: \
+                 enable it, or make verifiers distrust its certificate"
+            ));
         }
         Ok(warnings)
     }

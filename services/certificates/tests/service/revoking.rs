@@ -101,6 +101,20 @@ fn an_expired_certificate_is_revoked_with_a_warning() {
 }
 
 #[test]
+fn a_revocation_that_no_list_can_publish_has_a_warning() {
+    let node = TestNode::start();
+    let root = create_ca(&node);
+    let old = sign_one(&root).unwrap().serial;
+    roll_over(&root, "a");
+    let new = sign_one(&root).unwrap().serial;
+    root.send(&requests::DisableVersion { name: key_name("ca-a"), version: Version::FIRST })
+        .unwrap();
+    let warnings = revoke(&root, &old).unwrap().warnings;
+    assert!(warnings.concat().contains("signs no revocation list"), "{warnings:?}");
+    assert_eq!(revoke(&root, &new).unwrap().warnings, [""; 0]);
+}
+
+#[test]
 fn a_second_revocation_warns_that_its_reason_is_not_stored() {
     let node = TestNode::start();
     let root = create_ca(&node);
