@@ -151,8 +151,8 @@ async fn expiring(context: &Context, ca: &CertificateAuthority) -> Result<Markup
     for _ in 0..AUDIT_PAGES_MAX {
         let Some(token) = &next else { break };
         let page: AuditEntries = context.api.get(search().query("page_token", token)).await?;
-        page.entries.iter().for_each(|entry| current.add(entry));
-        next = page.next_page_token;
+        let has_creation = current.add_until_creation(&ca.key, &page.entries);
+        next = page.next_page_token.filter(|_| !has_creation);
     }
     let mut found = current.expiring(&(context.now..=Time(context.now.0 + CERTIFICATE_NOTICE)));
     let is_partial = next.is_some() || found.len() > EXPIRING_SHOWN_MAX;

@@ -133,11 +133,10 @@ impl Expiring {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let key = client.certificate_authority(&self.ca).await?.key;
         let mut current = CurrentCertificates::default();
-        let mut is_complete = false;
         let mut page_token = None;
         let progress = indicatif::ProgressBar::new_spinner();
         progress.set_message("reading the audit log");
-        loop {
+        let is_complete = loop {
             let query = [
                 ("key", Some(key.clone())),
                 ("reads", Some("false".into())),
@@ -145,18 +144,13 @@ impl Expiring {
                 ("page_token", page_token),
             ];
             let page = client.audit_entries(&query).await?;
-            page.entries.iter().for_each(|entry| current.add(entry));
-            // The record of an intermediate's creation names its parent's key second.
-            is_complete |= page.entries.iter().any(|entry| {
-                entry.action == "create_ca"
-                    && entry.keys.first().is_some_and(|own| own.name.as_ref() == Some(&key))
-            });
+            let has_creation = current.add_until_creation(&key, &page.entries);
             progress.tick();
             page_token = page.next_page_token;
-            if page_token.is_none() {
-                break;
+            if has_creation || page_token.is_none() {
+                break has_creation;
             }
-        }
+        };
         progress.finish_and_clear();
         if !is_complete {
             notice(

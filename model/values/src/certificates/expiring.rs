@@ -17,14 +17,28 @@ pub struct LoggedCertificate {
     pub leaf: u64,
 }
 
-/// For each set of names, the certificate that lasts longest and is not revoked.
+/// For each profile and set of names, the certificate that lasts longest and is not revoked.
 #[derive(Debug, Default)]
 pub struct CurrentCertificates {
     revoked: BTreeSet<String>,
-    by_names: BTreeMap<Vec<String>, LoggedCertificate>,
+    by_names: BTreeMap<(String, Vec<String>), LoggedCertificate>,
 }
 
 impl CurrentCertificates {
+    /// Takes a page of the audit records of the CA's key `key`, newest first. Returns `true` at the
+    /// record of the CA's creation, because older records are those of a destroyed CA of that name.
+    pub fn add_until_creation(&mut self, key: &str, entries: &[AuditEntry]) -> bool {
+        for entry in entries {
+            // The record of an intermediate's creation names its parent's key second.
+            let is_own = entry.keys.first().is_some_and(|own| own.name.as_deref() == Some(key));
+            if is_own && entry.action == "create_ca" && entry.outcome == "done" {
+                return true;
+            }
+            self.add(entry);
+        }
+        false
+    }
+
     /// Takes one of the audit records of a CA's key. They must come newest first.
     pub fn add(&mut self, entry: &AuditEntry) {
         let detail = |name: &str| entry.details.get(name).cloned();
@@ -46,15 +60,12 @@ impl CurrentCertificates {
         {
             let mut names: Vec<_> = names.split(',').map(str::to_owned).collect();
             names.sort_unstable();
-            if self.by_names.get(&names).is_none_or(|newer| newer.not_after < not_after) {
-                let certificate = LoggedCertificate {
-                    serial,
-                    names: names.clone(),
-                    profile,
-                    not_after,
-                    leaf: entry.leaf,
-                };
-                self.by_names.insert(names, certificate);
+            // A host's client certificate does not replace its server certificate.
+            let identity = (profile.clone(), names.clone());
+            if self.by_names.get(&identity).is_none_or(|newer| newer.not_after < not_after) {
+                let certificate =
+                    LoggedCertificate { serial, names, profile, not_after, leaf: entry.leaf };
+                self.by_names.insert(identity, certificate);
             }
         }
     }

@@ -3,6 +3,7 @@
 mod access;
 mod acme_client;
 mod backup_before_use;
+mod expiring;
 mod guards;
 mod issuing;
 mod revoking;
