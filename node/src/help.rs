@@ -25,6 +25,8 @@ const GROUPS: [(&str, &[&str]); 9] = [
     (
         "Control and audit access",
         &[
+            "apply",
+            "export-config",
             "namespace",
             "token",
             "binding",

@@ -20,6 +20,9 @@ pub enum CliError {
     /// invalid signature.
     #[error("{0}")]
     Rejected(String),
+    /// `apply` stopped at a change that other people must approve.
+    #[error("{0}")]
+    AwaitingApproval(String),
 }
 
 impl CliError {
@@ -51,17 +54,18 @@ impl CliError {
     /// Returns whether the failed command certainly had no effect on the cluster.
     pub(crate) fn is_definite(&self) -> bool {
         match self {
-            Self::Local(_) | Self::Rejected(_) => true,
+            Self::Local(_) | Self::Rejected(_) | Self::AwaitingApproval(_) => true,
             Self::Client(error) | Self::WithTip { error, .. } => error.is_definite(),
         }
     }
 
     /// Returns the exit code: 1 for a local error, 2 for a rejection or negative result, 3 if no
-    /// node was reached.
+    /// node was reached, 4 if `apply` waits for an approval.
     pub fn code(&self) -> u8 {
         match self {
             Self::Local(_) => 1,
             Self::Rejected(_) => 2,
+            Self::AwaitingApproval(_) => 4,
             Self::Client(error) | Self::WithTip { error, .. } => match error {
                 client::Error::Local(_) => 1,
                 client::Error::Problem(_) => 2,

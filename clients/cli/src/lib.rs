@@ -1,8 +1,8 @@
 //! Commands that talk to a cluster through its HTTP API.
 //!
 //! A command prints its result to stdout and everything else to stderr. Exit codes: 0 success, 1 a
-//! usage or local error, 2 the cluster rejected the request, 3 no node was reached. Commands for
-//! the local node (`server`, `dev`, `init`) are in the `node` crate, which combines them with
+//! usage or local error, 2 the cluster rejected the request, 3 no node was reached, 4 `apply`
+//! waits for an approval. Commands for the local node (`server`, `dev`, `init`) are in the `node` crate, which combines them with
 //! [`Command`].
 
 #![forbid(unsafe_code)]
@@ -11,6 +11,7 @@
 
 mod access;
 mod admin;
+mod apply;
 mod audit_log;
 pub mod backup;
 mod bench;
@@ -48,6 +49,7 @@ use clap::{Subcommand, ValueHint};
 use clap_complete::Shell;
 
 pub use access::approval_rule::DUAL_CONTROL;
+pub use apply::is_valid_configuration;
 pub use display::format::Format;
 pub use display::notice::warn_if_unoptimized;
 pub use display::output::{facts, print};
@@ -65,6 +67,13 @@ pub enum Command {
     ///
     /// Prints each finding with the command that fixes it. Requires the role `operator` or `auditor`.
     Doctor,
+    /// Make the cluster match configuration files; exits with 4 while a change waits for approval
+    ///
+    /// Shows a plan first. It never destroys, replaces or disables a key, and never removes a `forbid`
+    /// policy, an approval rule or an audit sink.
+    Apply(apply::Apply),
+    /// Write the cluster's configuration as files for `apply`, and list what they cannot express
+    ExportConfig(apply::ExportConfig),
     /// Create, show, change and destroy keys
     #[command(subcommand)]
     Key(Box<key::Command>),
@@ -229,6 +238,8 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
             Command::Doctor => doctor::run(&global).await,
+            Command::Apply(apply) => apply.run(&global).await,
+            Command::ExportConfig(export) => export.run(&global).await,
             Command::Key(command) => key::run(*command, &global).await,
             Command::Inventory(options) => options.run(&global).await,
             Command::Ca(command) => ca::run(*command, &global).await,

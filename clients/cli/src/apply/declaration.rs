@@ -1,0 +1,263 @@
+//! Turns one entry of a file into the declaration of an object.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+
+use model_types::limits::ALIAS_NAME_MAX;
+use model_types::{KeyName, Name, Namespace};
+use serde_json::{Map, Value};
+use zeroize::Zeroizing;
+
+use super::document::Entry;
+use super::fields::{self, Fields};
+use super::kind::{Collection, Kind, ObjectId, SECRET_FIELDS, includes};
+use super::references::{self, Directory};
+use super::validate::{self, FieldError};
+
+/// The ids of the policies that translate an AWS key policy start with this.
+pub(super) const AWS_POLICY_PREFIX: &str = "aws-key-policy-";
+
+/// Reads a file that an entry refers to. The error names the file.
+pub(super) type ReadFile<'a> = dyn FnMut(&Path) -> Result<Zeroizing<String>, String> + 'a;
+
+/// An object as the files want it.
+pub(super) struct Declaration {
+    pub(super) id: ObjectId,
+    /// The managed fields, in the form in which the API returns them. Null removes a field or a whole table.
+    pub(super) fields: Fields,
+    /// A secret that cannot be read is an error only if it must be sent, so that a check needs no secrets.
+    pub(super) secrets: BTreeMap<String, Result<Zeroizing<String>, String>>,
+    pub(super) source: Source,
+}
+
+/// Where an entry and its fields are.
+#[derive(Debug)]
+pub(super) struct Source {
+    pub(super) file: PathBuf,
+    pub(super) line: usize,
+    lines: BTreeMap<String, usize>,
+}
+
+impl Source {
+    /// Starts a message with the file and the line of a field, or else of the entry.
+    pub(super) fn locate(&self, path: &str, message: impl Display) -> String {
+        let paths = [path, &format!("{path}_file"), fields::top_level(path)];
+        let line = paths.iter().find_map(|path| self.lines.get(*path)).unwrap_or(&self.line);
+        format!("{}:{line}: {message}", self.file.display())
+    }
+
+    /// Whether the entry has this field, even as an empty table.
+    pub(super) fn has(&self, path: &str) -> bool {
+        self.lines.contains_key(path)
+    }
+}
+
+impl Declaration {
+    /// Parses and validates an entry. The error starts with the file and line.
+    pub(super) fn parse(
+        kind: Kind,
+        entry: Entry,
+        file: &Path,
+        read: &mut ReadFile<'_>,
+    ) -> Result<Self, String> {
+        let Entry { line, mut members, lines } = entry;
+        let source = Source { file: file.to_owned(), line, lines };
+        let mut secrets = BTreeMap::new();
+        let parsed = (|| {
+            let collection = take_collection(kind, &mut members)?;
+            let name = take_name(kind, &mut members)?;
+            check_known(kind, &members)?;
+            let mut fields = fields::flatten(members);
+            for path in kind.schema().from_file.split_whitespace() {
+                let Some(content) = read_field(path, &mut fields, file, read)? else { continue };
+                if includes(SECRET_FIELDS, path) {
+                    secrets.insert(path.to_owned(), content.map(|text| trimmed(&text)));
+                } else {
+                    let invalid = |reason| FieldError::new(path, reason);
+                    let value = content.and_then(|text| file_value(path, &text));
+                    fields.insert(path.to_owned(), value.map_err(invalid)?);
+                }
+            }
+            let mut fields = validate::normalize(&collection, fields)?;
+            Directory::default().name_declared(&collection, &mut fields);
+            for object in references::named_objects(&collection, &fields) {
+                check_name(Kind::Namespace, object.collection.home())
+                    .and_then(|()| check_name(object.kind(), &object.name))
+                    .map_err(|reason| {
+                        FieldError::entry(format_args!("cannot refer to {object}: {reason}"))
+                    })?;
+            }
+            let name = if kind == Kind::Binding { binding_name(&fields) } else { name };
+            Ok((collection.object(&name), fields))
+        })();
+        match parsed {
+            Ok((id, fields)) => Ok(Self { id, fields, secrets, source }),
+            Err(FieldError { path, message }) => {
+                Err(source.locate(&path, format_args!("{kind}: {message}")))
+            }
+        }
+    }
+
+    /// Describes a problem with a field, or with the whole object if `path` is empty.
+    pub(super) fn problem(&self, path: &str, message: impl Display) -> String {
+        self.source.locate(path, format_args!("{}: {message}", self.id))
+    }
+
+    /// The objects that must exist before this one.
+    pub(super) fn dependencies(&self) -> Vec<ObjectId> {
+        let collection = &self.id.collection;
+        let sibling = |kind, path| {
+            let name = fields::get(&self.fields, path).as_str()?;
+            Some(Collection::new(kind, collection.namespace.as_deref()).object(name))
+        };
+        let mut objects = references::named_objects(collection, &self.fields);
+        objects.extend(collection.parent_id());
+        objects.extend(sibling(Kind::Key, "key"));
+        objects.extend(sibling(Kind::Ca, "parent"));
+        objects
+    }
+}
+
+pub(super) fn binding_name(fields: &Fields) -> String {
+    format!("{} for {}", fields::text(fields, "role"), fields::text(fields, "subject"))
+}
+
+/// The fields that say where an object is and what it is called.
+fn identifying_fields(kind: Kind) -> Vec<&'static str> {
+    let mut names = Vec::from_iter(kind.schema().name_field);
+    names.extend((!kind.is_cluster_wide()).then_some("namespace"));
+    names.extend(kind.has_scope().then_some("scope"));
+    names.extend(kind.parent().map(|parent| parent.schema().section));
+    names
+}
+
+fn take_text(members: &mut Map<String, Value>, field: &str) -> Result<Option<String>, FieldError> {
+    match members.remove(field) {
+        None => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(_) => Err(FieldError::new(field, "must be a string")),
+    }
+}
+
+fn take_checked(
+    members: &mut Map<String, Value>,
+    field: &str,
+    kind: Kind,
+) -> Result<Option<String>, FieldError> {
+    let name = take_text(members, field)?;
+    let checked = name.as_deref().map_or(Ok(()), |name| check_name(kind, name));
+    checked.map(|()| name).map_err(|reason| FieldError::new(field, reason))
+}
+
+fn take_collection(kind: Kind, members: &mut Map<String, Value>) -> Result<Collection, FieldError> {
+    if kind.is_cluster_wide() {
+        return Ok(Collection::new(kind, None));
+    }
+    let namespace = take_checked(members, "namespace", Kind::Namespace)?;
+    let parent = kind.parent().map(|parent| take_checked(members, parent.schema().section, parent));
+    let parent = parent.transpose()?.flatten();
+    if kind == Kind::Profile && parent.is_none() {
+        return Err(FieldError::new("ca", "is required"));
+    }
+    let scope = if kind.has_scope() { take_text(members, "scope")? } else { None };
+    match scope.as_deref() {
+        None => {
+            let namespace = namespace.or_else(|| Some(Namespace::DEFAULT.to_owned()));
+            Ok(Collection { kind, namespace, parent })
+        }
+        Some("cluster") if namespace.is_none() && parent.is_none() => {
+            Ok(Collection::new(kind, None))
+        }
+        Some(_) => {
+            Err(FieldError::new("scope", "must be \"cluster\", and excludes `namespace` and `key`"))
+        }
+    }
+}
+
+fn take_name(kind: Kind, members: &mut Map<String, Value>) -> Result<String, FieldError> {
+    let Some(field) = kind.schema().name_field else { return Ok(String::new()) };
+    // The API calls some names `id`, but users should not have to remember which.
+    let given = if members.contains_key(field) { field } else { "name" };
+    take_checked(members, given, kind)?.ok_or_else(|| FieldError::new(field, "is required"))
+}
+
+/// Checks the name of an object. Names become parts of request paths.
+pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), String> {
+    let is_alias = (1..=ALIAS_NAME_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte))
+        && !name.starts_with("aws/");
+    match kind {
+        Kind::Key => KeyName::check(name).map_err(|reason| reason.to_string()),
+        Kind::Namespace => Namespace::new(name).map(drop).map_err(|reason| reason.to_string()),
+        Kind::Alias if is_alias => Ok(()),
+        Kind::Alias => Err(format!(
+            "must be 1 to {ALIAS_NAME_MAX} letters, digits, `/`, `_` and `-`, and not begin with `aws/`"
+        )),
+        Kind::Policy if name.starts_with(AWS_POLICY_PREFIX) => {
+            Err("is reserved for AWS key policies, which files cannot manage".into())
+        }
+        Kind::Sink
+        | Kind::Settings
+        | Kind::Machine
+        | Kind::Issuer
+        | Kind::Ca
+        | Kind::Policy
+        | Kind::Binding
+        | Kind::Profile
+        | Kind::ApprovalRule => Name::new(name).map(drop).map_err(|reason| reason.to_string()),
+    }
+}
+
+fn check_known(kind: Kind, members: &Map<String, Value>) -> Result<(), FieldError> {
+    let schema = kind.schema();
+    let mut known: Vec<_> = schema.fields.split(' ').map(str::to_owned).collect();
+    let files = schema.from_file.split_whitespace().filter(|path| !path.contains('.'));
+    known.extend(files.map(|path| format!("{path}_file")));
+    let Some(unknown) = members.keys().find(|name| !known.contains(name)) else { return Ok(()) };
+    let expected = format!("{} {}", identifying_fields(kind).join(" "), known.join(" "));
+    let expected = expected.trim().replace(' ', ", ");
+    let message = format!("unknown field `{unknown}`, expected one of {expected}");
+    Err(FieldError { path: unknown.clone(), message })
+}
+
+/// Takes `PATH_file` out of the fields, and reads that file.
+fn read_field(
+    path: &str,
+    fields: &mut Fields,
+    file: &Path,
+    read: &mut ReadFile<'_>,
+) -> Result<Option<Result<Zeroizing<String>, String>>, FieldError> {
+    let file_field = format!("{path}_file");
+    if includes(SECRET_FIELDS, path) && fields.contains_key(path) {
+        return Err(FieldError::new(
+            path,
+            format_args!("is a secret: put it in a file, and set `{file_field}`"),
+        ));
+    }
+    match fields.remove(&file_field) {
+        None => Ok(None),
+        Some(_) if fields.contains_key(path) => {
+            Err(FieldError::new(path, format_args!("excludes `{file_field}`")))
+        }
+        Some(Value::String(name)) => Ok(Some(read(&file.with_file_name("").join(name)))),
+        Some(_) => Err(FieldError::new(&file_field, "must be the path of a file")),
+    }
+}
+
+fn trimmed(text: &str) -> Zeroizing<String> {
+    Zeroizing::new(text.trim().to_owned())
+}
+
+fn file_value(path: &str, text: &str) -> Result<Value, String> {
+    match path {
+        "keys" => {
+            let keys = serde_json::from_str(text)
+                .ok()
+                .and_then(|mut set: Value| set.get_mut("keys").map(Value::take));
+            keys.ok_or_else(|| r#"must be in a JWK set: {"keys": [...]}"#.to_owned())
+        }
+        "options.url" | "options.client_secret" => Ok(text.trim().into()),
+        _ => Ok(text.into()),
+    }
+}

@@ -1,0 +1,160 @@
+//! Decides which undeclared objects `--prune` removes.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Change, Plan, PlanInput, Step, StepAction};
+use crate::apply::cedar::{self, Statement};
+use crate::apply::declaration::AWS_POLICY_PREFIX;
+use crate::apply::fields;
+use crate::apply::kind::{Kind, ObjectId};
+use crate::apply::state::StoredObject;
+
+const OWN_ACCESS: &str = "it may be your own access";
+const OTHER_CREDENTIAL: &str = "it belongs to a credential that files cannot declare";
+
+pub(super) fn add_steps<'a>(
+    input: PlanInput<'a>,
+    declared: &BTreeSet<ObjectId>,
+    plan: &mut Plan<'a>,
+) {
+    let mentioned = input.configuration.mentioned();
+    // Keys and namespaces are not listed, because a cluster can have any number that programs have created.
+    let is_listed = |kind| !matches!(kind, Kind::Settings | Kind::Namespace | Kind::Key);
+    for collection in
+        input.configuration.claimed_collections().iter().filter(|claim| is_listed(claim.kind))
+    {
+        for (id, stored) in
+            input.state.in_collection(collection).filter(|(id, _)| !declared.contains(id))
+        {
+            if let Some(reason) = reason_to_keep(input, &mentioned, id, stored) {
+                plan.notes.push(format!("{id} is not in the files, but is kept: {reason}"));
+                continue;
+            }
+            let removal = |(path, old): (&String, &Value)| Change {
+                path: path.clone(),
+                old: old.clone(),
+                new: Value::Null,
+            };
+            plan.steps.push(Step::new(
+                id.clone(),
+                StepAction::Delete,
+                stored.fields.iter().map(removal).collect(),
+                None,
+            ));
+        }
+    }
+}
+
+fn reason_to_keep(
+    input: PlanInput<'_>,
+    mentioned: &BTreeSet<ObjectId>,
+    id: &ObjectId,
+    stored: &StoredObject,
+) -> Option<&'static str> {
+    let caller = input.caller;
+    let has_credential = |principal: &str| input.state.credential_holders.contains(principal);
+    let reason = match id.kind() {
+        Kind::Settings
+        | Kind::Namespace
+        | Kind::Key
+        | Kind::Ca
+        | Kind::Sink
+        | Kind::ApprovalRule => "`apply` never removes this kind",
+        _ if mentioned.contains(id) => "the files refer to it",
+        Kind::Machine if stored.text("principal") == caller.principal => OWN_ACCESS,
+        Kind::Machine
+            if has_credential(stored.text("principal")) || id.name.starts_with("acme-") =>
+        {
+            OTHER_CREDENTIAL
+        }
+        Kind::Issuer if issuer_of(&caller.principal) == Some(&id.name) => OWN_ACCESS,
+        Kind::Issuer
+            if input
+                .configuration
+                .declarations
+                .values()
+                .any(|declared| names_issuer(&fields::nest(&declared.fields), &id.name)) =>
+        {
+            "the files refer to it"
+        }
+        Kind::Binding if caller.bindings.iter().any(|own| own.id == stored.text("id")) => {
+            OWN_ACCESS
+        }
+        Kind::Binding => {
+            let subject = stored.text("subject");
+            let machines = crate::apply::references::named_objects(&id.collection, &stored.fields);
+            let is_declared = machines
+                .iter()
+                .any(|machine| input.configuration.declarations.contains_key(machine));
+            // A machine without a name is in a namespace that the files do not cover.
+            let is_foreign = subject.starts_with("machine:") && machines.is_empty();
+            (subject.starts_with("token:")
+                || is_foreign
+                || (has_credential(subject) && !is_declared))
+                .then_some(OTHER_CREDENTIAL)?
+        }
+        Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => "it is part of an AWS key policy",
+        Kind::Policy => {
+            let statements = cedar::statements(stored.text("text"));
+            if statements.iter().any(Statement::is_forbid) {
+                return Some("`apply` never removes a `forbid` policy");
+            }
+            statements
+                .iter()
+                .any(|statement| may_permit_caller(input, statement))
+                .then_some(OWN_ACCESS)?
+        }
+        Kind::Profile => fields::strings(&stored.response["requesters"])
+            .any(|requester| is_caller(input, requester))
+            .then_some(OWN_ACCESS)?,
+        Kind::Machine | Kind::Issuer | Kind::Alias => return None,
+    };
+    Some(reason)
+}
+
+fn is_caller(input: PlanInput<'_>, subject: &str) -> bool {
+    let group = subject.strip_prefix("group:");
+    subject == input.caller.principal
+        || input.caller.groups.iter().any(|own| Some(own.trim_start_matches("group:")) == group)
+}
+
+/// Whether the statement applies to everyone, or names the caller or one of the caller's groups.
+fn may_permit_caller(input: PlanInput<'_>, statement: &Statement<'_>) -> bool {
+    let own = std::iter::once(&input.caller.principal).chain(&input.caller.groups);
+    let own = own.map(|subject| subject.replace("machine:", "service:machine/"));
+    let own: Vec<_> = own
+        .map(|subject| {
+            ["token:", "user:", "service:", "group:"]
+                .iter()
+                .find_map(|kind| subject.strip_prefix(kind))
+                .unwrap_or(&subject)
+                .to_owned()
+        })
+        .collect();
+    !statement.names_principal()
+        || statement.tokens.iter().any(|token| own.iter().any(|id| token.trim_matches('"') == id))
+}
+
+fn issuer_of(subject: &str) -> Option<&str> {
+    let name =
+        ["user:", "service:", "group:"].iter().find_map(|kind| subject.strip_prefix(kind))?;
+    Some(name.split_once('/')?.0)
+}
+
+/// Whether any text in `value` names the issuer, in a subject or in a policy.
+pub(in crate::apply) fn names_issuer(value: &Value, issuer: &str) -> bool {
+    match value {
+        Value::String(text) => {
+            issuer_of(text) == Some(issuer)
+                || text.starts_with(&format!("{issuer}/"))
+                || [format!("\"{issuer}/"), format!("\"{issuer}\"")]
+                    .iter()
+                    .any(|literal| text.contains(literal))
+        }
+        Value::Array(items) => items.iter().any(|item| names_issuer(item, issuer)),
+        Value::Object(members) => members.values().any(|member| names_issuer(member, issuer)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}

@@ -1,0 +1,77 @@
+//! Checks that all new objects together fit the quotas and limits. A dry run sees only one object at a time.
+
+use std::collections::BTreeMap;
+
+use model_types::limits::{
+    CLUSTER_POLICIES_MAX, ISSUERS_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX, SINKS_MAX,
+};
+
+use super::{PlanInput, Step, StepAction};
+use crate::apply::fields;
+use crate::apply::kind::{Collection, Kind, ObjectId};
+
+/// The quotas of a namespace, and the kinds that count against each.
+const QUOTAS: [(&str, &[Kind]); 4] = [
+    ("keys", &[Kind::Key, Kind::Ca]),
+    ("machines", &[Kind::Machine]),
+    ("policies", &[Kind::Policy]),
+    ("bindings", &[Kind::Binding]),
+];
+
+/// Returns a problem for the first new object above each limit. Removals do not count, because they come last.
+pub(super) fn check(input: PlanInput<'_>, steps: &[Step<'_>]) -> Vec<String> {
+    let mut problems = Vec::new();
+    let mut in_collection = BTreeMap::new();
+    let mut in_namespace = BTreeMap::new();
+    let is_ca_key = |step: &Step<'_>| {
+        step.id.owning_ca().is_some_and(|ca| input.configuration.declarations.contains_key(&ca))
+    };
+    for step in steps.iter().filter(|step| step.action == StepAction::Create && !is_ca_key(step)) {
+        let collection = &step.id.collection;
+        let count = in_collection
+            .entry(collection)
+            .or_insert_with(|| input.state.in_collection(collection).count());
+        if limit(collection) == Some(*count) {
+            problems.push(
+                step.problem(
+                    "",
+                    format_args!("this would exceed the limit of {count} in its scope"),
+                ),
+            );
+        }
+        *count += 1;
+        let quota = QUOTAS.iter().find(|(_, kinds)| kinds.contains(&collection.kind));
+        let Some(((quota, _), namespace)) = quota.zip(collection.namespace.as_deref()) else {
+            continue;
+        };
+        let stored = input.state.namespace(namespace);
+        let path = format!("quotas.{quota}");
+        let declared = input.configuration.declarations.get(&ObjectId::namespace(namespace));
+        let declared = declared
+            .and_then(|declared| declared.fields.get(&path).or(declared.fields.get("quotas")));
+        let maximum = declared
+            .or(stored.map(|stored| fields::get(&stored.fields, &path)))
+            .and_then(fields::quantity);
+        let used = stored.and_then(|stored| stored.response["counts"][quota].as_u64()).unwrap_or(0);
+        let added = in_namespace.entry((namespace, quota)).or_insert(0);
+        if let Some(maximum) = maximum.filter(|maximum| maximum.saturating_sub(used) == *added) {
+            problems.push(step.problem(
+                "",
+                format_args!("this would exceed the namespace's quota of {maximum} {quota}"),
+            ));
+        }
+        *added += 1;
+    }
+    problems
+}
+
+fn limit(collection: &Collection) -> Option<usize> {
+    match (collection.kind, &collection.namespace, &collection.parent) {
+        (Kind::Policy, None, _) => Some(CLUSTER_POLICIES_MAX as usize),
+        (Kind::Policy, _, None) => Some(NAMESPACE_POLICIES_MAX as usize),
+        (Kind::Policy, ..) => Some(KEY_POLICIES_MAX as usize),
+        (Kind::Issuer, ..) => Some(ISSUERS_MAX),
+        (Kind::Sink, ..) => Some(SINKS_MAX),
+        _ => None,
+    }
+}

@@ -1,0 +1,133 @@
+//! Reading the files.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use super::*;
+
+#[test]
+fn errors_name_the_file_and_the_line() {
+    let toml = [
+        ("[[key]]\nname = 'a'\n\nalgoritm = 'x'", "4: key: unknown field `algoritm`"),
+        (
+            "[[key]]\nname = 'a'\n[key.rotation]\nperiod = '1d'\njiter = '1h'",
+            "5: key: `rotation.jiter`: unknown field",
+        ),
+        ("[[key]]\nname = 'a'\nalgorithm = 'des'", "3: key: `algorithm`"),
+        ("[[key]]\nname = 'a'\nstate = 'enabled'", "3: key: unknown field `state`"),
+        (
+            "[[key]]\nname = 'a'\n[[key]]\nnamespace = 'default'\nname = 'a'",
+            "3: key default/a: duplicate of the entry at a:1",
+        ),
+        ("[[key]]\nname = 'a'\nname = 'b'", "3: duplicate key"),
+        ("\n[[keys]]\nname = 'a'", "2: unknown kind `keys`"),
+        ("[[key]]\ndescription = 'a'", "1: key: `name`: is required"),
+        ("[[key]]\nname = 'a'\nnamespace = '../cluster'", "3: key: `namespace`"),
+        ("[[key]]\nname = 'a'\nlimits.uses = -1", "3: a number must be a whole number"),
+        ("key = 'a'", "1: `key` must be a list of tables"),
+        ("[settings]\nsignatures = 'AA=='", "2: settings: unknown field `signatures`"),
+        (
+            "[[binding]]\nsubject = 'etl'\nrole = 'user'",
+            "2: binding: `subject`: must be machine:<name>",
+        ),
+        (
+            "[[binding]]\nsubject = 'machine:etl'\nrole = 'operator'",
+            "3: binding: `role`: `operator` is a cluster-wide role",
+        ),
+        ("[[binding]]\nsubject = 'machine:a/b/c'\nrole = 'user'", "1: binding: cannot refer to"),
+        (
+            "[[binding]]\nsubject = 'machine:etl'\nrole = 'user'\n[[binding]]\nsubject = 'machine:default/etl'\nrole = 'user'",
+            "4: binding user for machine:default/etl in default: duplicate",
+        ),
+        ("[[policy]]\nid = 'a'\nscope = 'cluster'\nkey = 'k'", "3: policy: `scope`"),
+        ("[[policy]]\nid = 'a'\ntext_file = 'missing'", "3: policy: `text`: cannot read missing"),
+        ("[[profile]]\nca = 'a'\nname = 'b'\ndns_names = ['a b']", "4: profile: `dns_names`"),
+        (
+            "[[issuer]]\nname = 'a'\nkeys = [{kty = 'OKP', d = 'hunter2'}]",
+            "3: issuer: `keys`: must not have a private",
+        ),
+        (
+            "[[sink]]\nid = 'a'\noptions.secret = 'hunter2'",
+            "3: sink: `options.secret`: is a secret",
+        ),
+        ("[[sink]]\nid = 'a'\noptions.secret = hunter2", "3: "),
+        (
+            "[[sink]]\nid = 'a'\noptions.secret = 'x'\noptions.secret_file = 'secret'",
+            "3: sink: `options.secret`: is a secret",
+        ),
+    ];
+    let json = [
+        ("{\"key\": [\n{\"name\": \"a\",\n\"labels\": {\n\"x\": 1}}]}", "4: key: `labels.x`"),
+        ("{\"key\": [{\"name\": \"a\",\n\"name\": \"b\"}]}", "2: duplicate field \"name\""),
+        ("{\"key\": [],\n\"key\": []}", "2: duplicate field \"key\""),
+        (
+            "{\"key\": [{\"name\": \"a\",\n\"description\": null}]}",
+            "2: key: `description`: must not be null",
+        ),
+        ("{\"key\": [\n{\"name\": \"a\"},\n]}", "3: "),
+        (
+            &format!("{{\"key\": {}{}}}", "[".repeat(100_000), "]".repeat(100_000)),
+            "1: values must be nested at most",
+        ),
+    ];
+    for (text, expected) in toml.iter().chain(&json) {
+        let errors = parse("a", text).err().unwrap_or_else(|| panic!("{text} was accepted"));
+        assert!(errors[0].starts_with(&format!("a:{expected}")), "{text:.200}\n{errors:?}");
+        assert!(!errors[0].contains("hunter2"), "{errors:?}");
+    }
+}
+
+#[test]
+fn folders_are_read_as_people_and_kubernetes_save_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, bytes: &[u8]| fs::write(folder.path().join(name), bytes).unwrap();
+    let key = |name: &str| format!("[[key]]\r\nname = '{name}'\r\ndescription = 'Müller'\r\n");
+    let utf16: Vec<_> =
+        format!("\u{feff}{}", key("b")).encode_utf16().flat_map(u16::to_le_bytes).collect();
+    write("a.toml", format!("\u{feff}{}", key("a")).as_bytes());
+    write("B.TOML", &utf16);
+    write("._a.toml", b"\0\x05\x16\x07");
+    write("notes.txt", b"not configuration");
+    write(
+        "issuer.json",
+        br#"{"issuer": [{"name": "corp", "kind": "jwt", "keys_file": "jwks.json"}]}"#,
+    );
+    write("jwks.json", br#"{"keys": [{"kty": "OKP"}]}"#);
+    fs::create_dir(folder.path().join("..data")).unwrap();
+    write("..data/c.toml", key("c").as_bytes());
+    symlink("..data/c.toml", folder.path().join("c.toml")).unwrap();
+    let load = || Configuration::load(&[folder.path().to_owned()]);
+    let loaded = load().unwrap().declarations;
+    let names: Vec<_> = loaded.keys().map(ToString::to_string).collect();
+    assert_eq!(names, ["issuer corp", "key default/a", "key default/b", "key default/c"]);
+    assert!(loaded.values().skip(1).all(|key| key.fields["description"] == "Müller"));
+
+    write("d.toml", b"[[key]]\nname = 'd'\ndescription = 'M\xfcller'");
+    assert!(load().err().unwrap()[0].contains("d.toml:3: the file must be text in UTF-8"));
+    let empty = tempfile::tempdir().unwrap();
+    assert!(
+        Configuration::load(&[empty.path().to_owned()]).err().unwrap()[0].contains("has no *.toml")
+    );
+}
+
+#[test]
+fn an_export_is_read_back_as_it_was_stored() {
+    let text = format!(
+        "// \"\"\" ''' \\ \u{7f}\t\npermit(principal == Service::\"machine/{ETL}\", action, resource == Key::\"{ORDERS}\");"
+    );
+    let state = cluster(
+        &json!({"description": "a\"b\n[[key]]", "labels": {"app.example/name": ""}, "limits": {"uses": u64::MAX}}),
+        &[
+            (Kind::Policy, json!({"id": "p", "text": text})),
+            (Kind::Binding, json!({"id": "1", "subject": "token:1", "role": "user"})),
+        ],
+    );
+    let export = crate::apply::export::export(&state, NOW);
+    let file = &export.files["namespace-default.toml"];
+    assert!(!file.contains(ETL) && !file.contains(ORDERS), "{file}");
+    assert_eq!(titles(&state, file, false), Ok(vec![]));
+    assert_eq!(titles(&ClusterState::default(), file, false).unwrap().len(), 4);
+    assert!(
+        export.omissions.iter().any(|omission| omission.starts_with("binding user for token:1"))
+    );
+}
