@@ -32,6 +32,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("ciphertext", messages::ciphertext),
     ("client-chain", credentials::client_chain),
     ("command", records::command),
+    ("configuration", cli::is_valid_configuration),
     ("der", keys::der),
     ("forwarded-request", gateway::is_valid_forwarded_request),
     ("http-response", strongroom_pkcs11::is_valid_response),

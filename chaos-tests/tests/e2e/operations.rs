@@ -1,5 +1,6 @@
 //! Tests of cluster administration: bootstrap, membership, backup, recovery and upgrades.
 
+mod apply;
 pub(crate) mod backup;
 pub(crate) mod bootstrap;
 mod bucket;

@@ -6,6 +6,7 @@ pub(crate) mod faulty_member;
 pub(crate) mod flood;
 pub(crate) mod keys;
 pub(crate) mod pytest;
+pub(crate) mod shell;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -4,69 +4,16 @@
 mod providers;
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, symlink};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
 
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::issuer::{Authority, Name, Provider, Signer, now};
-use chaos_tests::joining_node::{output_text, run};
 use serde_json::json;
-use tokio::process::Command;
+
+use crate::e2e::support::shell::{ShellFixture, blocks};
 
 const PAGE: &str = include_str!("../../../../docs/using/access.md");
 const DEVELOPERS: &str = include_str!("../../../../docs/getting-started/developers.md");
 const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
-
-/// A cluster and a working directory for running shell scripts and storing login sessions.
-struct ShellFixture {
-    cluster: DevCluster,
-    folder: tempfile::TempDir,
-}
-
-impl ShellFixture {
-    async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        symlink(binary(), folder.path().join("strongroom")).unwrap();
-        Self { cluster: DevCluster::start(&ClusterOptions::default()).await, folder }
-    }
-
-    fn write(&self, name: &str, text: impl AsRef<[u8]>) {
-        fs::write(self.folder.path().join(name), text).unwrap();
-    }
-
-    /// Runs a shell script with the cluster's initial admin token, checks its exit code and returns
-    /// its output.
-    async fn admin(&self, script: &str, code: i32) -> String {
-        self.run_script(&self.cluster.token, script, code).await
-    }
-
-    /// Runs a script without a token, so that commands use the saved login session, if any.
-    async fn caller(&self, script: &str, code: i32) -> String {
-        self.run_script("", script, code).await
-    }
-
-    async fn run_script(&self, token: &str, script: &str, code: i32) -> String {
-        let directory: &Path = self.folder.path();
-        let addresses: Vec<_> = self.cluster.nodes.iter().map(|it| it.address.as_str()).collect();
-        let mut shell = Command::new("bash");
-        shell.args(["-eo", "pipefail", "-c", script]).current_dir(directory).env_clear();
-        shell.env("PATH", format!("{}:/usr/bin:/bin", directory.display()));
-        shell.env("XDG_RUNTIME_DIR", directory.join("run")).env("STRONGROOM_TOKEN", token);
-        shell
-            .env("STRONGROOM_ADDR", addresses.join(","))
-            .env("STRONGROOM_CACERT", &self.cluster.ca);
-        let output = run(shell.env("OPERATOR", &self.cluster.operator_key)).await;
-        let printed = output_text(&output);
-        println!("$ {script}\n{printed}");
-        assert_eq!(output.status.code(), Some(code), "{script}\n{printed}");
-        printed
-    }
-}
-
-fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
-    let fence = format!("```{language}\n");
-    text.split(&fence).skip(1).filter_map(|block| block.split("```").next()).collect()
-}
 
 #[track_caller]
 fn assert_contains_all(output: &str, expected: &[&str]) {
