@@ -1,13 +1,14 @@
-//! Files that operators pass around to sign while there may be no cluster: the admission of a restored or
-//! recovered node, and the list of tombstones.
+//! Files that operators pass around to sign without access to a cluster: the admission of nodes, a
+//! recovery kit, and the list of tombstones.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
-use crypto::sign::{MEMBER, OperatorKey};
+use crypto::sign::{GRANT, KIT, MEMBER, OperatorKey};
 use crypto::signed::{SignedStatement, TOMBSTONES};
-use trust::{MemberStatement, Signature};
+use trust::{GrantStatement, KitStatement, MemberStatement, Signature};
 
+pub use crate::admin::grant::Grant;
 use crate::display::output::{confirm, count, facts, notice, or_dash};
 use crate::display::page::Page;
 use crate::display::target;
@@ -41,7 +42,7 @@ impl Sign {
         let (description, question) = describe(&signed).ok_or_else(|| {
             CliError::in_file(
                 &self.file,
-                "it must come from `recover`, `restore` or `backup tombstones`",
+                "it must come from `setup`, `recover`, `restore` or `backup tombstones`",
             )
         })?;
         notice(description);
@@ -112,6 +113,36 @@ fn describe(signed: &SignedStatement) -> Option<(Page, &'static str)> {
             Some((
                 description,
                 "Your signature lets this node hold all keys. Did `recover` or `restore` print the same fingerprint?",
+            ))
+        }
+        (GRANT, bytes) => {
+            let grant: GrantStatement = trust::decode(bytes).ok()?;
+            let names = grant.name.or(grant.name_pattern);
+            let description = facts([
+                ("lineage", grant.lineage.to_string()),
+                ("join token", grant.token.to_string()),
+                ("nodes", names.map_or_else(|| "any name".into(), |names| format!("{names:?}"))),
+                ("role", grant.role.to_string()),
+                ("uses", grant.uses.to_string()),
+                ("expires", wire::Time(grant.expires_at.0).to_string()),
+                ("fingerprint", hex::encode(grant.key)),
+            ]);
+            Some((
+                description,
+                "Your signature lets anyone with this join token add such a node. Did `setup admit` print the same fingerprint?",
+            ))
+        }
+        (KIT, bytes) => {
+            let kit: KitStatement = trust::decode(bytes).ok()?;
+            let description = facts([
+                ("lineage", kit.lineage.to_string()),
+                ("recovery kit", format!("{} {:?}", kit.id, kit.name)),
+                ("shares", format!("{} of {}", kit.threshold, kit.shares)),
+                ("fingerprint", kit.fingerprint()),
+            ]);
+            Some((
+                description,
+                "Your signature lets the holders of these shares recover all keys. Did `setup finish` print the same fingerprint?",
             ))
         }
         (TOMBSTONES, bytes) => {

@@ -30,8 +30,8 @@ pub enum Command {
     /// Write the signed files that let nodes bootstrap a cluster automatically. Run it again with
     /// the same folder to add a signature
     Grant(Grant),
-    /// Review and sign a file from `recover --change`, `restore --change` or `backup tombstones`,
-    /// without a cluster
+    /// Review and sign a file from `setup`, `recover --change`, `restore --change` or
+    /// `backup tombstones`, without a cluster
     Sign(crate::signed_file::Sign),
 }
 
@@ -86,12 +86,61 @@ pub(crate) fn run(command: Command) -> Result<(), CliError> {
 }
 
 impl Grant {
+    /// Describes a grant without limits. `others` are the operators who sign on other machines.
+    pub fn new(
+        operator_keys: Vec<PathBuf>,
+        others: Vec<[u8; 32]>,
+        threshold: u16,
+        out: PathBuf,
+    ) -> Self {
+        let certificate_names = Vec::new();
+        Self {
+            operator_keys,
+            others,
+            threshold,
+            name_pattern: None,
+            certificate_names,
+            ttl: None,
+            out,
+        }
+    }
+
     fn run(self) -> Result<(), CliError> {
-        let files = GrantPaths {
+        let (operators, grant) = self.sign()?;
+        let files = self.paths();
+        for name in &grant.names {
+            notice(format!("certificates of the nodes may name {name}"));
+        }
+        let signed = grant.signatures.len();
+        let needed = usize::from(operators.threshold);
+        if signed < needed {
+            notice(format!(
+                "{signed} of {needed} operators have signed: the others must run this command \
+                 with the same folder"
+            ));
+        } else {
+            notice(format!(
+                "set {}, {} and {} in [bootstrap] of each node; keep the operator keys off the \
+                 nodes",
+                files.secret.display(),
+                files.operators.display(),
+                files.grant.display()
+            ));
+        }
+        Ok(())
+    }
+
+    fn paths(&self) -> GrantPaths {
+        GrantPaths {
             secret: self.out.join("secret"),
             operators: self.out.join("operators"),
             grant: self.out.join("grant"),
-        };
+        }
+    }
+
+    /// Creates the files if they are missing, adds the signatures, and returns what the files hold.
+    pub fn sign(&self) -> Result<(OperatorsFile, GrantFile), CliError> {
+        let files = self.paths();
         let keys = self
             .operator_keys
             .iter()
@@ -131,26 +180,7 @@ impl Grant {
             }
         }
         target::replace(&files.grant, grant.to_text().as_bytes())?;
-        for name in &grant.names {
-            notice(format!("certificates of the nodes may name {name}"));
-        }
-        let signed = grant.signatures.len();
-        let needed = usize::from(operators.threshold);
-        if signed < needed {
-            notice(format!(
-                "{signed} of {needed} operators have signed: the others must run this command \
-                 with the same folder"
-            ));
-        } else {
-            notice(format!(
-                "set {}, {} and {} in [bootstrap] of each node; keep the operator keys off the \
-                 nodes",
-                files.secret.display(),
-                files.operators.display(),
-                files.grant.display()
-            ));
-        }
-        Ok(())
+        Ok((operators, grant))
     }
 
     /// When an operator adds a signature to an existing grant file (an advance approval for nodes
