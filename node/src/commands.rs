@@ -22,6 +22,7 @@ mod recover;
 mod recover_access;
 mod restore;
 mod server;
+mod setup;
 mod shared;
 mod status;
 mod succession;
@@ -39,6 +40,9 @@ pub(crate) enum Command {
     Server(server::Server),
     /// Run a cluster on this machine for evaluation
     Dev(dev::Dev),
+    /// Set up a production cluster from one description of the deployment
+    #[command(subcommand)]
+    Setup(setup::Setup),
     /// Bootstrap a new cluster on the local node
     Init(init::Init),
     /// Join the local node to a cluster
@@ -88,6 +92,7 @@ impl Command {
         match self {
             Self::Server(server) => server::run(&server),
             Self::Dev(dev) => block_on(dev::run(dev)),
+            Self::Setup(setup) => block_on(setup::run(setup, global)),
             Self::Init(init) => block_on(init::run(init)),
             Self::Join(join) => block_on(join::run(join)),
             Self::Recover(recover) => recover::run(recover),

@@ -47,7 +47,10 @@ const GROUPS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("Run a node", &["server", "init", "join", "health", "drain", "log-level", "hsm"]),
-    ("Manage the cluster", &["cluster", "doctor", "inventory", "operator", "migrate", "bench"]),
+    (
+        "Manage the cluster",
+        &["setup", "cluster", "doctor", "inventory", "operator", "migrate", "bench"],
+    ),
     (
         "Back up and recover",
         &["backup", "recovery-kit", "restore", "recover", "recover-access", "end-doubt"],

@@ -310,6 +310,19 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "setup generate",
+        &[
+            "strongroom setup generate deployment.toml --out cluster",
+            "strongroom setup generate deployment.toml --out cluster --join kms-4",
+            "strongroom setup generate deployment.toml --out restored --restore",
+        ],
+    ),
+    ("setup admit", &["strongroom setup admit deployment.toml --out cluster kms-4"]),
+    (
+        "setup finish",
+        &["strongroom setup finish deployment.toml --out cluster --credentials init.json"],
+    ),
+    (
         "recovery-kit create",
         &["strongroom recovery-kit create --operator-key operator.pem --out kit --threshold 3"],
     ),

@@ -1,0 +1,113 @@
+//! Replaces the bootstrap token with a token for each duty.
+
+use std::path::Path;
+
+use cli::{CliError, GlobalOptions};
+use client::Client;
+use model_types::TokenRole;
+use wire::{Code, CreateToken, Span};
+
+use crate::commands::setup::connection::Connection;
+use crate::commands::setup::description::Description;
+use crate::commands::setup::folder::{self, Folder, in_file};
+use crate::logging::print_stderr;
+
+const TOKEN_TTL: Span = Span::from_hours(90 * 24);
+
+/// Returns the options of a credential that still works afterwards.
+pub(super) async fn replace_bootstrap_token(
+    connection: &Connection,
+    description: &Description,
+    folder: &Folder,
+) -> Result<GlobalOptions, CliError> {
+    let tokens = connection.client.all_tokens().await?;
+    let bootstrap: Vec<_> = tokens
+        .iter()
+        .filter(|token| token.name == "bootstrap" && token.expires_at.is_none())
+        .collect();
+    let mut options = connection.options.clone();
+    for (name, roles) in description.tokens.iter().filter(|_| !bootstrap.is_empty()) {
+        let file = folder.token(name);
+        let own = GlobalOptions { token_file: Some(file.clone()), ..connection.options.clone() };
+        if file.exists() && !is_accepted(&own.client()?).await? {
+            folder::move_aside(&file)?;
+        }
+        if !file.exists() {
+            // An interrupted run may have created one, but so may a person who still uses it.
+            for earlier in tokens.iter().filter(|token| token.name == *name) {
+                print_stderr(format_args!(
+                    "note: the token {} is also called {name}: revoke it if it is no longer needed",
+                    earlier.id
+                ));
+            }
+            create(&connection.client, name, roles, &file).await?;
+        }
+        test(&own.client()?, roles, &file).await?;
+        if roles.contains(&TokenRole::Operator) {
+            options = own;
+        }
+    }
+    for token in bootstrap {
+        options.client()?.revoke_token(&token.id).await?;
+        print_stderr(format_args!("revoked the bootstrap token {}", token.id));
+    }
+    Ok(options)
+}
+
+async fn is_accepted(client: &Client) -> Result<bool, CliError> {
+    match client.whoami().await {
+        Ok(_) => Ok(true),
+        Err(error) if error.code() == Some(Code::Unauthenticated) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn create(
+    client: &Client,
+    name: &str,
+    roles: &[TokenRole],
+    file: &Path,
+) -> Result<(), CliError> {
+    let request = CreateToken {
+        name: name.to_owned(),
+        ttl: Some(TOKEN_TTL),
+        roles: roles.to_vec(),
+        source: Vec::new(),
+        parent: None,
+    };
+    let created = client.create_token(&request).await?;
+    if let Err(error) = folder::create(file, created.token.as_bytes()) {
+        client.revoke_token(&created.id).await?;
+        return Err(error);
+    }
+    print_stderr(format_args!("created the token {}", file.display()));
+    Ok(())
+}
+
+/// Checks that the token in the file has its roles, and that no policy keeps it from managing tokens.
+async fn test(client: &Client, roles: &[TokenRole], file: &Path) -> Result<(), CliError> {
+    let unusable = |reason: String| {
+        in_file(
+            file,
+            format_args!(
+                "{reason}, so the bootstrap token stays valid. Move the file away to get a new token"
+            ),
+        )
+    };
+    let caller = client.whoami().await?;
+    if let Some(role) =
+        roles.iter().find(|role| !caller.bindings.iter().any(|binding| binding.role == **role))
+    {
+        return Err(unusable(format!("the token lacks the role {role}")));
+    }
+    if caller.expires_at.is_none() && caller.bindings.len() >= TokenRole::ALL.len() {
+        return Err(unusable("the token has every role".into()));
+    }
+    if roles.iter().any(|role| matches!(role, TokenRole::Admin | TokenRole::Operator)) {
+        client
+            .all_tokens()
+            .await
+            .map_err(|error| unusable(format!("the token cannot list tokens ({error})")))?;
+    }
+    Ok(())
+}

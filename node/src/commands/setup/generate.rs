@@ -1,0 +1,252 @@
+//! `setup generate`: writes a folder for each host or release, and the secrets that they need.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use cli::signed_file::Grant;
+use cli::{CliError, kit};
+use crypto::admission::OperatorsFile;
+use crypto::backup::{Identities, Recipient};
+use crypto::sign::OperatorKey;
+
+use super::description::{Description, Operators, Role};
+use super::folder::{self, Folder, GeneratedFile, in_file};
+use super::layout::{Layout, Platform, Target};
+use super::{Deployment, host_files, release_files};
+use crate::commands::backup_source::identities;
+use crate::logging::print_stderr;
+
+/// The files that `operator grant` writes for `[bootstrap]`.
+pub(super) const BOOTSTRAP_FILES: [&str; 3] = ["secret", "operators", "grant"];
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct Generate {
+    #[command(flatten)]
+    deployment: Deployment,
+    /// Write only the files of these hosts or releases, with which they join the running cluster as
+    /// new nodes or as replacements; without a name, of all
+    #[arg(long, value_name = "NAME", num_args = 0..)]
+    join: Option<Vec<String>>,
+    /// Write the files that bring a lost cluster back from its backups
+    #[arg(long, conflicts_with = "join")]
+    restore: bool,
+}
+
+/// How a host or release becomes part of the cluster.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Start {
+    Bootstrap,
+    Join,
+    Restore,
+}
+
+impl Generate {
+    pub(super) fn run(self) -> Result<(), CliError> {
+        let description = Description::read(&self.deployment.file)?;
+        let layout = Layout::new(&description)?;
+        let folder = Folder(self.deployment.out.clone());
+        let targets = match self.join.as_deref() {
+            None | Some([]) => layout.targets.iter().collect(),
+            Some(names) => layout.select(names)?,
+        };
+        let is_new_cluster = self.join.is_none() && !self.restore;
+        let (recipients, new_key) =
+            backup_recipients(&description, &layout, &folder, is_new_cluster)?;
+        let render = |target: &Target<'_>, bootstrap: &[GeneratedFile]| {
+            render(
+                &description,
+                &layout,
+                target,
+                self.start(&layout, target),
+                &recipients,
+                bootstrap,
+            )
+        };
+        // Find every mistake before the first secret is created.
+        targets.iter().try_for_each(|target| render(target, &[]).map(drop))?;
+
+        let bootstrap = if is_new_cluster {
+            bootstrap_files(&description, &folder, &self.deployment.operator_keys)?
+        } else {
+            Vec::new()
+        };
+        if let Some(key) = new_key {
+            folder::create(&folder.secret("backup.key"), key.to_file().as_bytes())?;
+        }
+        folder::replace(&folder.recipients(), (recipients.join("\n") + "\n").as_bytes())?;
+        let mut lines = vec![format!("The cluster survives {}.\n", layout.survives())];
+        for target in targets {
+            let path = folder.path(target.name);
+            for file in render(target, &bootstrap)? {
+                folder::replace(&path.join(file.name), &file.bytes)?;
+            }
+            lines.push(format!(
+                "{}: {}",
+                path.display(),
+                next_step(target, self.start(&layout, target))
+            ));
+        }
+        cli::print(&lines.join("\n"))
+    }
+
+    fn start(&self, layout: &Layout<'_>, target: &Target<'_>) -> Start {
+        if self.restore && target.name == layout.first().name {
+            Start::Restore
+        } else if target.is_founder && !self.restore && self.join.is_none() {
+            Start::Bootstrap
+        } else {
+            Start::Join
+        }
+    }
+}
+
+/// Returns all files of a target. Only a target that bootstraps gets the files in `bootstrap`.
+pub(super) fn render(
+    description: &Description,
+    layout: &Layout<'_>,
+    target: &Target<'_>,
+    start: Start,
+    recipients: &[String],
+    bootstrap: &[GeneratedFile],
+) -> Result<Vec<GeneratedFile>, CliError> {
+    let bootstrap = if start == Start::Bootstrap { bootstrap } else { &[] };
+    match target.platform {
+        Platform::Host(_) => {
+            let mut files = host_files::render(description, layout, target, start, recipients)?;
+            files.extend(
+                bootstrap.iter().map(|file| GeneratedFile::new(&file.name, file.bytes.as_slice())),
+            );
+            Ok(files)
+        }
+        Platform::Release(release) => Ok(vec![
+            release_files::values(layout, target, release, start, recipients)?,
+            release_files::manifest(
+                release,
+                release_files::objects(description, release)?,
+                bootstrap,
+            ),
+        ]),
+    }
+}
+
+fn next_step(target: &Target<'_>, start: Start) -> String {
+    let install = match target.platform {
+        Platform::Host(host) => format!("copy it to {}, and run install.sh as root", host.address),
+        Platform::Release(release) => format!(
+            "apply its Secrets, and install the release {} in {} with values.yaml",
+            release.name, release.namespace
+        ),
+    };
+    match start {
+        Start::Bootstrap => install,
+        Start::Join => {
+            format!("run `strongroom setup admit` on the running cluster, then {install}")
+        }
+        Start::Restore => format!("{install}; then restore the backup there"),
+    }
+}
+
+/// Returns the public keys for backups, and a new private key if a new cluster needs one.
+fn backup_recipients(
+    description: &Description,
+    layout: &Layout<'_>,
+    folder: &Folder,
+    is_new_cluster: bool,
+) -> Result<(Vec<String>, Option<Identities>), CliError> {
+    let public = |key: &Identities| key.recipients().iter().map(Recipient::to_string).collect();
+    let key_file = folder.secret("backup.key");
+    let described = layout.first().settings.list("backup.recipients");
+    let differs = |target: &&Target<'_>| {
+        target.role != Role::Arbiter && target.settings.list("backup.recipients") != described
+    };
+    if let Some(target) = layout.targets.iter().find(differs) {
+        return Err(
+            description.error(&target.key, "backup.recipients must be the same for all nodes")
+        );
+    }
+    if !described.is_empty() {
+        Ok((described, None))
+    } else if folder.recipients().exists() {
+        let text = folder::read(&folder.recipients())?;
+        Ok((files::entries(&text).map(|(_, entry)| entry.to_owned()).collect(), None))
+    } else if key_file.exists() {
+        Ok((public(&identities(&key_file).map_err(CliError::local)?), None))
+    } else if is_new_cluster {
+        let key = Identities::generate();
+        Ok((public(&key), Some(key)))
+    } else {
+        Err(CliError::local(format_args!(
+            "the cluster's backup key is missing: put its private key in {}, or its public key in {}",
+            key_file.display(),
+            folder.recipients().display()
+        )))
+    }
+}
+
+/// Creates or completes the signed files with which the first nodes form a cluster.
+fn bootstrap_files(
+    description: &Description,
+    folder: &Folder,
+    given_keys: &[PathBuf],
+) -> Result<Vec<GeneratedFile>, CliError> {
+    let Operators { threshold, names, public_keys } = &description.operators;
+    let out = folder.secret("bootstrap");
+    let is_new = !out.join("grant").exists();
+    if is_new && folder.recipients().exists() {
+        let reason = "it belongs to an existing cluster, and has no bootstrap secret: use --join or \
+                      --restore, or another folder for a new cluster";
+        return Err(in_file(&folder.0, reason));
+    }
+    let mut described: BTreeSet<_> = public_keys.values().map(|key| key.0).collect();
+    let given: BTreeSet<_> =
+        kit::operator_keys(given_keys)?.iter().map(|key| key.public().0).collect();
+    if is_new && !given.is_subset(&described) {
+        let reason = "the public key of each --operator-key must be in `public_keys`";
+        return Err(description.error("operators.public_keys", reason));
+    }
+    let mut signers = Vec::new();
+    for name in names {
+        let file = folder.secret(&format!("operators/{name}.pem"));
+        if is_new && !file.exists() {
+            folder::create(
+                &file,
+                OperatorKey::generate().map_err(CliError::local)?.to_pem().as_bytes(),
+            )?;
+            print_stderr(format_args!("created the operator key {}", file.display()));
+        }
+        if file.exists() {
+            described.insert(kit::operator_key(&file)?.public().0);
+            signers.push(file);
+        }
+    }
+    if !is_new {
+        let file = out.join("operators");
+        let existing =
+            OperatorsFile::parse(&folder::read(&file)?).map_err(|error| in_file(&file, error))?;
+        if existing.threshold != *threshold
+            || existing.operators.len() != names.len() + public_keys.len()
+            || !described.iter().all(|key| existing.operators.contains(key))
+        {
+            let reason = format!(
+                "the operators differ from those in {}: use another folder for a new cluster, or --join",
+                file.display()
+            );
+            return Err(description.error("operators", reason));
+        }
+    }
+    folder::create_folder(&out).map_err(|error| in_file(&out, error))?;
+    signers.extend_from_slice(given_keys);
+    let others = public_keys.values().map(|key| key.0).filter(|key| !given.contains(key)).collect();
+    let (_, grant) = Grant::new(signers, others, *threshold, out.clone()).sign()?;
+    if grant.signatures.len() < usize::from(*threshold) {
+        return Err(CliError::local(format_args!(
+            "{} of {threshold} operators have signed. Send the files `operators` and `grant` from {} to the \
+             others in turn, who run `strongroom operator grant --operator-key KEY --out FOLDER`. Put the \
+             signed `grant` back, and repeat this command",
+            grant.signatures.len(),
+            out.display()
+        )));
+    }
+    let read = |name: &str| Ok(GeneratedFile::new(name, folder::read(&out.join(name))?.as_bytes()));
+    BOOTSTRAP_FILES.into_iter().map(read).collect()
+}
