@@ -14,6 +14,7 @@ mod layout;
 mod release_files;
 mod settings;
 mod signatures;
+mod sink;
 #[cfg(test)]
 mod tests;
 

@@ -17,7 +17,7 @@ use super::description::{Description, Role};
 use super::folder::{self, Folder, GeneratedFile, in_file};
 use super::host_files::{CONFIG_FILE, JOIN_TOKEN_FILE};
 use super::layout::{Layout, Platform, Target};
-use super::release_files::{self, JOIN_SECRET_FILE};
+use super::release_files::{self, JOIN_SECRET_FILE, VALUES_FILE};
 use super::signatures::{Request, Signers, missing_signatures};
 
 /// Long enough to collect signatures, but anyone with the token can join until then.
@@ -57,8 +57,7 @@ impl Admit {
                 return Err(in_file(&folder.path(target.name), reason));
             }
         }
-        let Connection { client, status, .. } =
-            Connection::open(&description, &layout, &folder, global).await?;
+        let Connection { client, status, .. } = Connection::open(&layout, &folder, global).await?;
         for target in layout.targets.iter().filter(|_| self.names.is_empty()) {
             if !is_member(target, &status) && is_generated_to_join(target, &folder)? {
                 targets.push(target);
@@ -82,7 +81,7 @@ pub(super) fn is_member(target: &Target<'_>, status: &ClusterStatus) -> bool {
     target.nodes.iter().all(|node| status.nodes.iter().any(|member| member.name == node.name))
 }
 
-/// Returns whether the target's files make it wait for a join token that nobody has written yet.
+/// Returns whether the target's files make it wait for a join token that `admit` has not written yet.
 pub(super) fn lacks_join_token(target: &Target<'_>, folder: &Folder) -> Result<bool, CliError> {
     let has_token = [JOIN_TOKEN_FILE, JOIN_SECRET_FILE]
         .iter()
@@ -93,7 +92,7 @@ pub(super) fn lacks_join_token(target: &Target<'_>, folder: &Folder) -> Result<b
 fn is_generated_to_join(target: &Target<'_>, folder: &Folder) -> Result<bool, CliError> {
     let (name, section) = match target.platform {
         Platform::Host(_) => (CONFIG_FILE, "[join]"),
-        Platform::Release(_) => ("values.yaml", "  \"join\": {"),
+        Platform::Release(_) => (VALUES_FILE, "  \"join\": {"),
     };
     let file = folder.path(target.name).join(name);
     Ok(file.exists() && folder::read(&file)?.lines().any(|line| line == section))

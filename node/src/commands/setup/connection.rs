@@ -5,12 +5,10 @@ use std::path::{Path, PathBuf};
 use cli::{CliError, GlobalOptions};
 use client::Client;
 use crypto::admission::GrantFile;
-use model_types::TokenRole;
 use serde::Deserialize;
 use trust::GrantStatement;
 use wire::{ClusterStatus, Code, SecretText};
 
-use super::description::Description;
 use super::folder::{self, Folder, in_file};
 use super::layout::Layout;
 
@@ -68,9 +66,8 @@ impl Credentials {
 }
 
 impl Connection {
-    /// Tries the saved bootstrap token, the caller's own credential, and the saved operator tokens.
+    /// Tries the saved bootstrap token, the caller's own credential, and the saved operator's token.
     pub(super) async fn open(
-        description: &Description,
         layout: &Layout<'_>,
         folder: &Folder,
         mut options: GlobalOptions,
@@ -86,14 +83,9 @@ impl Connection {
         // A namespace would limit the roles of the new tokens.
         options.namespace = None;
 
-        let mut token_files = vec![Some(folder.token("bootstrap")), options.token_file.clone()];
-        let operators =
-            description.tokens.iter().filter(|(_, roles)| roles.contains(&TokenRole::Operator));
-        token_files.extend(operators.map(|(name, _)| Some(folder.token(name))));
-        token_files.retain(|file| {
-            *file == options.token_file || file.as_deref().is_some_and(Path::exists)
-        });
-        for token_file in token_files {
+        let saved = |name: &str| Some(folder.token(name)).filter(|file| file.exists()).map(Some);
+        let token_files = [saved("bootstrap"), Some(options.token_file.clone()), saved("operator")];
+        for token_file in token_files.into_iter().flatten() {
             let options = GlobalOptions { token_file, ..options.clone() };
             let client = options.client()?;
             match client.cluster().await {

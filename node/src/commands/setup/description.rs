@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use cli::CliError;
 use crypto::kit::SHARES_MAX;
-use model_types::{MemberRole, TokenRole};
+use model_types::MemberRole;
 use serde::Deserialize;
 use toml::Table;
 use toml::de::{DeTable, DeValue};
-use wire::SinkKind;
+
+use super::folder;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,9 +38,8 @@ pub(super) struct Description {
     pub(super) shared_backup_folder: bool,
     #[serde(default)]
     pub(super) kit: Kit,
-    #[serde(default = "default_tokens")]
-    pub(super) tokens: BTreeMap<String, Vec<TokenRole>>,
-    pub(super) audit_sink: Option<AuditSink>,
+    /// The kind and the options of the first audit sink.
+    pub(super) audit_sink: Option<Table>,
     #[serde(skip)]
     file: PathBuf,
     #[serde(skip)]
@@ -108,35 +108,9 @@ pub(super) struct Kit {
     pub(super) threshold: u8,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct AuditSink {
-    pub(super) kind: SinkKind,
-    pub(super) path: Option<String>,
-    pub(super) address: Option<String>,
-    pub(super) url: Option<String>,
-    pub(super) tls: Option<bool>,
-    pub(super) ca_file: Option<PathBuf>,
-    pub(super) secret_file: Option<PathBuf>,
-    pub(super) authorization_file: Option<PathBuf>,
-}
-
-/// A caller can create and renew only tokens with roles that it has. So the administrator has the
-/// roles of applications, and the operator has the auditor's.
-fn default_tokens() -> BTreeMap<String, Vec<TokenRole>> {
-    use TokenRole::{Admin, Auditor, Officer, Operator, User};
-    BTreeMap::from([
-        ("admin".into(), vec![Admin, Officer, User]),
-        ("auditor".into(), vec![Auditor]),
-        ("operator".into(), vec![Operator, Auditor]),
-    ])
-}
-
 impl Description {
     pub(super) fn read(file: &Path) -> Result<Self, CliError> {
-        let text = files::read_text(file)
-            .map_err(|error| CliError::local(format_args!("cannot read {error}")))?;
-        Self::parse(&text, file)
+        Self::parse(&folder::read(file)?, file)
     }
 
     pub(super) fn parse(text: &str, file: &Path) -> Result<Self, CliError> {
@@ -146,7 +120,7 @@ impl Description {
         })?;
         let description = Self { file: file.to_owned(), text: text.to_owned(), ..parsed };
         description.check_operators()?;
-        description.check_finishing_steps()?;
+        description.check_kit()?;
         Ok(description)
     }
 
@@ -170,38 +144,13 @@ impl Description {
         Ok(())
     }
 
-    fn check_finishing_steps(&self) -> Result<(), CliError> {
+    fn check_kit(&self) -> Result<(), CliError> {
         let Kit { shares, threshold } = self.kit;
         if shares > SHARES_MAX || !(1..=shares).contains(&threshold) {
             let reason = format!(
                 "`threshold` must be from 1 to `shares`, and `shares` at most {SHARES_MAX}"
             );
             return Err(self.error("kit", reason));
-        }
-        for (name, roles) in &self.tokens {
-            let key = format!("tokens.{name}");
-            self.check_name(&key, name)?;
-            if name == "bootstrap" {
-                return Err(self.error(&key, "the name `bootstrap` is reserved"));
-            }
-            if !(1..TokenRole::ALL.len()).contains(&roles.iter().collect::<BTreeSet<_>>().len()) {
-                return Err(self.error(&key, "a token must have some roles, but not all five"));
-            }
-        }
-        for role in [TokenRole::Admin, TokenRole::Operator] {
-            if !self.tokens.values().any(|roles| roles.contains(&role)) {
-                return Err(self.error("tokens", format_args!("a token must have the role {role}")));
-            }
-        }
-        let Some(sink) = &self.audit_sink else { return Ok(()) };
-        let (field, value) = match sink.kind {
-            SinkKind::File => ("path", &sink.path),
-            SinkKind::Syslog => ("address", &sink.address),
-            SinkKind::Webhook | SinkKind::Otlp => ("url", &sink.url),
-        };
-        if value.is_none() {
-            let reason = format!("a {} sink must have `{field}`", sink.kind);
-            return Err(self.error("audit_sink", reason));
         }
         Ok(())
     }

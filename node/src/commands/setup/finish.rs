@@ -6,7 +6,6 @@
 mod backup;
 mod custody;
 mod kit;
-mod sink;
 mod tokens;
 
 use std::process::ExitCode;
@@ -17,12 +16,12 @@ use client::Client;
 use tokio::time::Instant;
 use wire::{ClusterStatus, Phase};
 
-use super::Deployment;
 use super::admit::{is_member, lacks_join_token};
 use super::connection::{Connection, Credentials};
 use super::description::Description;
 use super::folder::{self, Folder, shell_word};
 use super::layout::Layout;
+use super::{Deployment, sink};
 use crate::commands::membership::wait_for_voters;
 use crate::logging::print_stderr;
 
@@ -52,17 +51,17 @@ impl Finish {
         let description = Description::read(&self.deployment.file)?;
         let layout = Layout::new(&description)?;
         let sink = sink::request(&description)?;
-        let connection = Connection::open(&description, &layout, &folder, global).await?;
+        let connection = Connection::open(&layout, &folder, global).await?;
         let client = &connection.client;
 
         wait_for_nodes(&connection, &layout, &folder).await?;
         kit::register(client, &description.kit, &folder, &self.deployment.operator_keys).await?;
         backup::verify_and_require(&connection, &description, &layout, &folder).await?;
         sink::add(client, &sink).await?;
-        let options = tokens::replace_bootstrap_token(&connection, &description, &folder).await?;
+        let options = tokens::replace_bootstrap_token(&connection, &folder).await?;
         write_variables(&options, &folder)?;
         let verdict = cli::run(cli::Command::Doctor, options).await;
-        print_stderr(custody::instructions(&description, &layout, &folder));
+        print_stderr(custody::instructions(&layout, &folder));
         Ok(verdict)
     }
 }
@@ -123,16 +122,14 @@ async fn wait_until(
     }
 }
 
-/// Writes the file that points a shell at the cluster. It holds no token.
+/// Writes the file that points a shell at the cluster. It holds no token and no path, so you can pass it on.
 fn write_variables(options: &GlobalOptions, folder: &Folder) -> Result<(), CliError> {
     let mut lines =
         vec![format!("export STRONGROOM_ADDR={}\n", shell_word(&options.addresses.join(",")))];
     if let Some(ca) = &options.ca {
         let pem = match cli::pem(ca) {
             Some(pem) => pem.to_owned(),
-            None => {
-                std::path::absolute(ca).map_err(CliError::local)?.to_string_lossy().into_owned()
-            }
+            None => folder::read(ca)?.to_string(),
         };
         lines.push(format!("export STRONGROOM_CACERT={}\n", shell_word(&pem)));
     }

@@ -12,7 +12,7 @@ use crypto::sign::OperatorKey;
 use super::description::{Description, Operators, Role};
 use super::folder::{self, Folder, GeneratedFile, in_file};
 use super::layout::{Layout, Platform, Target};
-use super::{Deployment, host_files, release_files};
+use super::{Deployment, host_files, release_files, sink};
 use crate::commands::backup_source::identities;
 use crate::logging::print_stderr;
 
@@ -64,6 +64,7 @@ impl Generate {
         };
         // Find every mistake before the first secret is created.
         targets.iter().try_for_each(|target| render(target, &[]).map(drop))?;
+        sink::request(&description)?;
 
         let bootstrap = if is_new_cluster {
             bootstrap_files(&description, &folder, &self.deployment.operator_keys)?

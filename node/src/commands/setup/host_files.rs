@@ -1,6 +1,7 @@
 //! The files of a host: its configuration, and the scripts that install and restore it.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::path::Path;
@@ -220,7 +221,7 @@ fn copied_files(
     names.extend(BOOTSTRAP_FILES);
     let mut copies = Vec::new();
     for (key, path) in paths {
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
         description.check_name(&key, name)?;
         if !names.insert(name) {
             let reason = format!("{} already gets a file that is called {name}", target.name);

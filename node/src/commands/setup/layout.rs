@@ -152,9 +152,8 @@ impl<'a> Layout<'a> {
             };
             *zones.entry(zone).or_default() += 1;
         }
-        let is_critical =
-            |(zone, count): (&&'_ str, &usize)| (*count > tolerated).then(|| (*zone).to_owned());
-        let critical: Vec<_> = zones.iter().filter_map(is_critical).collect();
+        let critical: Vec<_> =
+            zones.keys().copied().filter(|zone| zones[zone] > tolerated).collect();
         if critical.is_empty() {
             return format!("{nodes}, or of any one zone");
         }

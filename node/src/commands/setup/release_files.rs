@@ -13,6 +13,8 @@ use super::generate::Start;
 use super::layout::{Addresses, Layout, Node, Platform, Target, reject_generated, url_host};
 use super::settings::Settings;
 
+pub(super) const VALUES_FILE: &str = "values.yaml";
+pub(super) const SECRETS_FILE: &str = "secrets.yaml";
 pub(super) const JOIN_SECRET_FILE: &str = "join-secret.yaml";
 /// The chart shortens longer names, which would change the names of the nodes.
 const NAME_MAX: usize = 45;
@@ -203,7 +205,7 @@ pub(super) fn values(
             values.set_default("join.role", role);
         }
     }
-    Ok(document("values.yaml", &serde_json::to_value(values.0).map_err(CliError::local)?))
+    Ok(document(VALUES_FILE, &serde_json::to_value(values.0).map_err(CliError::local)?))
 }
 
 /// Returns the release's Namespace and the Secrets that the description lists.
@@ -237,7 +239,7 @@ pub(super) fn manifest(
     if !bootstrap.is_empty() {
         objects.push(secret(release, &admission_secret_name(release), bootstrap));
     }
-    document("secrets.yaml", &json!({"apiVersion": "v1", "kind": "List", "items": objects}))
+    document(SECRETS_FILE, &json!({"apiVersion": "v1", "kind": "List", "items": objects}))
 }
 
 pub(super) fn join_secret(release: &Release, token: &str) -> GeneratedFile {

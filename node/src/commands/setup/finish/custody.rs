@@ -2,19 +2,26 @@
 
 use std::path::PathBuf;
 
-use crate::commands::setup::description::Description;
+use super::tokens::DUTIES;
 use crate::commands::setup::folder::{self, Folder};
-use crate::commands::setup::layout::Layout;
+use crate::commands::setup::layout::{Layout, Platform};
+use crate::commands::setup::release_files::{JOIN_SECRET_FILE, SECRETS_FILE};
 
-pub(super) fn instructions(
-    description: &Description,
-    layout: &Layout<'_>,
-    folder: &Folder,
-) -> String {
+pub(super) fn instructions(layout: &Layout<'_>, folder: &Folder) -> String {
     let listed = |name: &str| folder::list(&folder.secret(name)).unwrap_or_default();
     let mut obsolete = vec![folder.token("bootstrap"), folder.secret("join")];
-    obsolete.extend(layout.targets.iter().map(|target| folder.path(target.name)));
-    let tokens = description.tokens.keys().map(|name| folder.token(name)).collect();
+    let mut node_secrets = vec![folder.secret("bootstrap")];
+    for target in &layout.targets {
+        let path = folder.path(target.name);
+        match target.platform {
+            Platform::Host(_) => obsolete.push(path),
+            Platform::Release(_) => {
+                obsolete.push(path.join(JOIN_SECRET_FILE));
+                node_secrets.push(path.join(SECRETS_FILE));
+            }
+        }
+    }
+    let tokens = DUTIES.iter().map(|(name, _)| folder.token(name)).collect();
     let places: [(Vec<PathBuf>, &str); 6] = [
         (listed("kit"), "Give each share to a different person, who keeps it offline"),
         (listed("operators"), "Give each key to its operator"),
@@ -24,8 +31,8 @@ pub(super) fn instructions(
         ),
         (tokens, "Give each token to the person with that duty, who must renew it within 90 days"),
         (
-            vec![folder.secret("bootstrap")],
-            "Guard the bootstrap secret like an HSM's PIN, or delete it: `setup generate --join` does not need it",
+            node_secrets,
+            "These can admit nodes. Guard them like an HSM's PIN, or delete them, because `--join` and `--restore` work without them",
         ),
         (obsolete, "Delete these, which hold copies of the nodes' secrets or spent tokens"),
     ];

@@ -8,16 +8,22 @@ use model_types::TokenRole;
 use wire::{Code, CreateToken, Span};
 
 use crate::commands::setup::connection::Connection;
-use crate::commands::setup::description::Description;
 use crate::commands::setup::folder::{self, Folder, in_file};
 use crate::logging::print_stderr;
 
 const TOKEN_TTL: Span = Span::from_hours(90 * 24);
 
+/// A caller can create and renew only tokens with roles that it has. So the administrator has the
+/// roles of applications, and the operator has the auditor's.
+pub(super) const DUTIES: [(&str, &[TokenRole]); 3] = [
+    ("admin", &[TokenRole::Admin, TokenRole::Officer, TokenRole::User]),
+    ("auditor", &[TokenRole::Auditor]),
+    ("operator", &[TokenRole::Operator, TokenRole::Auditor]),
+];
+
 /// Returns the options of a credential that still works afterwards.
 pub(super) async fn replace_bootstrap_token(
     connection: &Connection,
-    description: &Description,
     folder: &Folder,
 ) -> Result<GlobalOptions, CliError> {
     let tokens = connection.client.all_tokens().await?;
@@ -26,7 +32,7 @@ pub(super) async fn replace_bootstrap_token(
         .filter(|token| token.name == "bootstrap" && token.expires_at.is_none())
         .collect();
     let mut options = connection.options.clone();
-    for (name, roles) in description.tokens.iter().filter(|_| !bootstrap.is_empty()) {
+    for (name, roles) in DUTIES.into_iter().filter(|_| !bootstrap.is_empty()) {
         let file = folder.token(name);
         let own = GlobalOptions { token_file: Some(file.clone()), ..connection.options.clone() };
         if file.exists() && !is_accepted(&own.client()?).await? {
@@ -34,7 +40,7 @@ pub(super) async fn replace_bootstrap_token(
         }
         if !file.exists() {
             // An interrupted run may have created one, but so may a person who still uses it.
-            for earlier in tokens.iter().filter(|token| token.name == *name) {
+            for earlier in tokens.iter().filter(|token| token.name == name) {
                 print_stderr(format_args!(
                     "note: the token {} is also called {name}: revoke it if it is no longer needed",
                     earlier.id
