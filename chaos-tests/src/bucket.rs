@@ -87,10 +87,7 @@ impl Bucket {
             user(&reader, &["Read", "List"]),
         ];
         fs::write(path("s3.json"), json!({"identities": users}).to_string())?;
-        let Credentials { id, secret, .. } = writer;
-        let profile =
-            format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
-        fs::write(path("credentials"), profile)?;
+        fs::write(path("credentials"), profile(&writer))?;
         let identities = Identities::generate();
         fs::write(path("identity"), identities.to_file())?;
 
@@ -134,6 +131,11 @@ impl Bucket {
             self.recipient,
             self.folder.path().join("credentials").display()
         )
+    }
+
+    /// Returns the credentials of the nodes and those of restores, each as a file in AWS's format.
+    pub fn credentials_files(&self) -> io::Result<[String; 2]> {
+        Ok([fs::read_to_string(self.folder.path().join("credentials"))?, profile(&self.reader)])
     }
 
     /// Returns the argument with which commands name the backups under `prefix`.
@@ -209,6 +211,10 @@ impl Drop for Bucket {
             let _ = fs::remove_file(socket);
         }
     }
+}
+
+fn profile(Credentials { id, secret, .. }: &Credentials) -> String {
+    format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n")
 }
 
 fn new_credentials(id: &str) -> Credentials {

@@ -6,12 +6,13 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use tempfile::TempDir;
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::machine::{Machine, quoted, quoted_path};
 
@@ -97,6 +98,23 @@ impl Hosts {
             quoted(&inside)
         );
         install(&self.path().join(name).join("enter"), &enter);
+    }
+
+    /// Lets the hosts and the workstation reach a server of the test. Returns its address for them.
+    pub fn expose(&self, server: SocketAddr) -> SocketAddr {
+        let listener = self.machine.listen(server.port()).expect("the port is free");
+        listener.set_nonblocking(true).expect("the socket is open");
+        let listener = TcpListener::from_std(listener).expect("the test has a runtime");
+        let address = listener.local_addr().expect("the socket is bound");
+        tokio::spawn(async move {
+            while let Ok((mut caller, _)) = listener.accept().await {
+                tokio::spawn(async move {
+                    let mut server = TcpStream::connect(server).await?;
+                    tokio::io::copy_bidirectional(&mut caller, &mut server).await
+                });
+            }
+        });
+        address
     }
 
     /// Returns the directory that holds a host's root file system.

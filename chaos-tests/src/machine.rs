@@ -7,9 +7,12 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::Ipv4Addr;
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, PoisonError};
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::program::{ProgramError, succeeded};
 
@@ -72,6 +75,17 @@ impl Machine {
     /// Returns the `nsenter` option that enters only the machine's network namespace.
     pub(crate) fn network_option(&self) -> String {
         format!("--net=/proc/{}/ns/net", self.id)
+    }
+
+    /// Listens on an address that everything on the machine can reach.
+    pub(crate) fn listen(&self, port: u16) -> std::io::Result<std::net::TcpListener> {
+        let network = std::fs::File::open(format!("/proc/{}/ns/net", self.id))?;
+        // Only this thread enters the namespace, and the socket stays there.
+        let bind = || {
+            move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
+            std::net::TcpListener::bind((HOST_ADDRESS, port))
+        };
+        std::thread::scope(|scope| scope.spawn(bind).join().expect("binding does not panic"))
     }
 
     /// Runs a shell script on the simulated machine and waits for it to finish.
