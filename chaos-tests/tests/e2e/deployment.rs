@@ -5,6 +5,7 @@ pub(crate) mod containers;
 pub(crate) mod helm;
 pub(crate) mod host;
 pub(crate) mod kubernetes;
+pub(crate) mod manual;
 pub(crate) mod openbao_comparison;
 pub(crate) mod packaging;
 pub(crate) mod start;

@@ -1,9 +1,7 @@
-//! Follows "Three hosts" in docs/operating/deploy.md verbatim on simulated hosts, destroys them, and
-//! follows "Restore a backup" in docs/operating/recovery.md on new ones.
+//! Follows "Three hosts" in docs/reference/manual-setup.md verbatim on simulated hosts, destroys them,
+//! and follows "Restore a backup" in docs/operating/recovery.md on new ones.
 
-use std::collections::VecDeque;
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::binary;
@@ -14,6 +12,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use crate::e2e::deployment::helm::expect_stdout;
+use crate::e2e::deployment::manual::{Manual, repository_file};
 use crate::e2e::support::figure;
 
 const NAMES: [&str; 3] = ["kms-1.example", "kms-2.example", "kms-3.example"];
@@ -23,7 +22,7 @@ const APPLICATION: &str = "STRONGROOM_TOKEN=$(cat billing.token) strongroom";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_documented_three_host_setup_survives_losing_every_host() {
-    let mut guide = Manual::read("deploy.md", "Three hosts");
+    let mut guide = Manual::read("reference/manual-setup.md", "Three hosts");
     let hosts = Hosts::start(&NAMES, &binary()).await;
     let recipient = expect_stdout(&hosts.run_on_workstation(&guide.next("sh")).await);
     prepare_hosts(&hosts, &mut guide, recipient.trim()).await;
@@ -103,11 +102,11 @@ async fn prometheus_scrapes_every_node(hosts: &Hosts, config: &str) {
 }
 
 async fn restore(hosts: &Hosts, recipient: &str) {
-    let mut guide = Manual::read("deploy.md", "Three hosts");
+    let mut guide = Manual::read("reference/manual-setup.md", "Three hosts");
     let _backup_keygen = guide.next("sh");
     prepare_hosts(hosts, &mut guide, recipient).await;
 
-    let mut manual = Manual::read("recovery.md", "Restore a backup");
+    let mut manual = Manual::read("operating/recovery.md", "Restore a backup");
     operate(hosts, &manual.next("sh")).await;
     for _step in ["restore", "start and renew the grant"] {
         expect_stdout(&hosts.run_on(NAMES[0], &manual.next("sh")).await);
@@ -154,10 +153,6 @@ async fn await_output(hosts: &Hosts, script: &str, is_expected: impl Fn(&str) ->
     }
 }
 
-fn repository_file(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
-}
-
 /// Adapts the manual's example configuration to one host's name and zone.
 fn host_config(config: &str, name: &str, zone: &str) -> String {
     let (short, _) = name.split_once('.').expect("it has a domain");
@@ -172,33 +167,4 @@ fn host_config(config: &str, name: &str, zone: &str) -> String {
 /// Splits output into lines with whitespace collapsed, so that column widths do not matter.
 fn normalized_lines(text: &str) -> Vec<String> {
     text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
-}
-
-/// The fenced code blocks of one manual section, in order.
-struct Manual {
-    blocks: VecDeque<(String, String)>,
-}
-
-impl Manual {
-    fn read(page: &str, section: &str) -> Self {
-        let page = fs::read_to_string(repository_file("docs/operating").join(page)).expect("read");
-        let heading = format!("\n## {section}\n");
-        let (_, rest) = page.split_once(&heading).expect("the page has the section");
-        let text = rest.split("\n## ").next().expect("split yields a first part");
-        let blocks = text.split("\n```").skip(1).step_by(2).map(|block| {
-            let (language, text) = block.split_once('\n').expect("a block has lines");
-            (language.to_owned(), format!("{text}\n"))
-        });
-        Self { blocks: blocks.collect() }
-    }
-
-    fn assert_finished(&self) {
-        assert!(self.blocks.is_empty(), "code blocks not run: {:?}", self.blocks);
-    }
-
-    fn next(&mut self, language: &str) -> String {
-        let (actual, text) = self.blocks.pop_front().expect("the section has another block");
-        assert_eq!(actual, language, "{text}");
-        text
-    }
 }
