@@ -8,5 +8,7 @@ pub(crate) mod kubernetes;
 pub(crate) mod manual;
 pub(crate) mod openbao_comparison;
 pub(crate) mod packaging;
+pub(crate) mod setup;
 pub(crate) mod start;
 pub(crate) mod three_hosts;
+pub(crate) mod two_sites;
