@@ -72,7 +72,10 @@ pub(super) async fn dry_run(
             {
                 problem
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => {
+                notice(step.problem("", "cannot be validated, so nothing was changed"));
+                return Err(error.into());
+            }
         };
         // The plan has checked the quotas, and may raise them.
         if problem.code == Code::Forbidden && is_exact {

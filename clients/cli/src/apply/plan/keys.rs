@@ -108,6 +108,17 @@ pub(super) fn check_new(input: PlanInput<'_>, step: &Step<'_>) -> Result<(), Fie
     if step.change("material_expires_at").is_some() {
         return Err(FieldError::new("material_expires_at", "a new key has no imported material"));
     }
+    let is_declared = |id: &ObjectId| input.configuration.declarations.contains_key(id);
+    if step.id.owning_ca().is_some_and(|ca| is_declared(&ca))
+        && let Some(path) =
+            ["expires_at", "activate_at"].iter().find(|path| step.change(path).is_some())
+    {
+        return Err(FieldError::new(path, "a CA's key cannot have this date"));
+    }
+    let key = Collection::new(Kind::Key, step.id.affected_namespace()).object(&step.id.name);
+    if step.id.kind() == Kind::Alias && is_declared(&key) {
+        return Err(FieldError::new("name", "must not be the name of a key"));
+    }
     let has_subject = step
         .changes
         .iter()
@@ -140,7 +151,7 @@ fn awaits_certificate(input: PlanInput<'_>, ca: &ObjectId) -> bool {
 
 fn parent_ca(input: PlanInput<'_>, ca: &ObjectId) -> Option<ObjectId> {
     let name = fields::get(&input.configuration.declarations.get(ca)?.fields, "parent").as_str()?;
-    Some(Collection::clone(&ca.collection).object(name))
+    Some(ca.collection.clone().object(name))
 }
 
 /// How many declared CAs are above this one, or `None` for a cycle.

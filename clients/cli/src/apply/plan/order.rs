@@ -45,6 +45,12 @@ pub(super) enum Phase {
 /// The permissions for the changes with which `apply` sets up a scope.
 const SETUP_RIGHTS: [Right; 5] =
     [Right::CreateBinding, Right::PutPolicy, Right::PutIssuer, Right::CreateKey, Right::UpdateKey];
+/// The fields of a key that an approval rule for another permission also covers.
+const SCHEDULE_RIGHTS: [(&str, Right); 3] = [
+    ("expires_at", Right::ScheduleKeyDestruction),
+    ("rotation.period", Right::RotateKey),
+    ("activate_at", Right::ActivateKey),
+];
 
 /// The changes of [`Phase::Rematch`].
 #[derive(Default)]
@@ -369,12 +375,14 @@ fn new_ca_key(ca: &ObjectId, wanted: &Fields) -> Fields {
 fn defer_first_rules(input: PlanInput<'_>, steps: &mut [Step<'_>]) -> Option<String> {
     let is_new_rule =
         |step: &Step<'_>| step.id.kind() == Kind::ApprovalRule && step.action == StepAction::Create;
+    let is_set = |path: &str| steps.iter().any(|step| step.change(path).is_some());
+    let schedules = SCHEDULE_RIGHTS.into_iter().filter(|(path, _)| is_set(path));
+    let needed: Vec<_> = schedules.map(|(_, right)| right).chain(SETUP_RIGHTS).collect();
     let covers_setup = |rule: &Step<'_>| {
         let mut operations =
             rule.change("operations").into_iter().flat_map(|change| fields::strings(&change.new));
-        operations.any(|operation| {
-            Right::covered_by(operation).any(|right| SETUP_RIGHTS.contains(&right))
-        })
+        operations
+            .any(|operation| Right::covered_by(operation).any(|right| needed.contains(&right)))
     };
     let has_keys = |rule: &Step<'_>| {
         let namespaces = Collection::new(Kind::Namespace, None);

@@ -9,6 +9,7 @@ use crate::apply::cedar::{self, Statement};
 use crate::apply::declaration::AWS_POLICY_PREFIX;
 use crate::apply::fields;
 use crate::apply::kind::{Kind, ObjectId};
+use crate::apply::references;
 use crate::apply::state::StoredObject;
 
 const OWN_ACCESS: &str = "it may be your own access";
@@ -28,6 +29,10 @@ pub(super) fn add_steps<'a>(
         for (id, stored) in
             input.state.in_collection(collection).filter(|(id, _)| !declared.contains(id))
         {
+            // Every token has bindings, so a note about each would hide the others.
+            if id.kind() == Kind::Binding && stored.text("subject").starts_with("token:") {
+                continue;
+            }
             if let Some(reason) = reason_to_keep(input, &mentioned, id, stored) {
                 plan.notes.push(format!("{id} is not in the files, but is kept: {reason}"));
                 continue;
@@ -84,16 +89,13 @@ fn reason_to_keep(
         }
         Kind::Binding => {
             let subject = stored.text("subject");
-            let machines = crate::apply::references::named_objects(&id.collection, &stored.fields);
+            let machines = references::named_objects(&id.collection, &stored.fields);
             let is_declared = machines
                 .iter()
                 .any(|machine| input.configuration.declarations.contains_key(machine));
             // A machine without a name is in a namespace that the files do not cover.
             let is_foreign = subject.starts_with("machine:") && machines.is_empty();
-            (subject.starts_with("token:")
-                || is_foreign
-                || (has_credential(subject) && !is_declared))
-                .then_some(OTHER_CREDENTIAL)?
+            (is_foreign || (has_credential(subject) && !is_declared)).then_some(OTHER_CREDENTIAL)?
         }
         Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => "it is part of an AWS key policy",
         Kind::Policy => {

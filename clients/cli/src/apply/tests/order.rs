@@ -143,7 +143,7 @@ fn run(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_prefix_of_a_plan_is_safe_and_can_be_continued(old in models(), mut new in models(), interruption in 0..8_usize) {

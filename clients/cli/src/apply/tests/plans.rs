@@ -224,6 +224,10 @@ fn impossible_changes_are_found_before_the_first_change() {
             "[[machine]]\nname = 'etl'\nsession_ttl = '5m'",
             "3: machine default/etl: `session_ttl` is \"1h\" and cannot be changed",
         ),
+        (
+            "key = [{name = 'a'}]\nalias = [{name = 'a', key = 'a'}]",
+            "2: alias default/a: `name`: must not be",
+        ),
         ("[[issuer]]\nname = 'a'", "1: issuer a: `kind`: is required"),
         ("[[key]]\nname = 'a'\ndecrypt_from = 2", "3: key default/a: `decrypt_from`: must be 1"),
         (
