@@ -67,6 +67,9 @@ pub(super) struct MemberFacts {
     pub(super) id: NodeId,
     pub(super) name: String,
     pub(super) is_voter_without_zone: bool,
+    /// The zone in which the member votes. An arbiter votes, and a standby does not.
+    pub(super) voting_zone: Option<String>,
+    pub(super) is_arbiter: bool,
     /// The kind and model of the HSM token. Empty if the member has none or did not respond.
     pub(super) hsm: String,
     /// Why the member did not respond.
@@ -115,6 +118,8 @@ impl MemberFacts {
                 id: view.node,
                 name: view.name.clone(),
                 is_voter_without_zone: view.votes && view.zone.is_none(),
+                voting_zone: view.zone.clone().filter(|_| view.votes),
+                is_arbiter: view.role == MemberRole::Arbiter,
                 hsm: report
                     .map(|report| format!("{} {model} {}", report.hsm_kind, report.hsm_profile))
                     .unwrap_or_default(),

@@ -3,6 +3,8 @@
 mod backups;
 mod protection;
 
+use std::collections::BTreeMap;
+
 use model::{ErasureCause, FORMAT_6, LifetimeKind, PendingErasure};
 use model_types::{Minting, Span, Time};
 use telemetry::Label;
@@ -109,6 +111,13 @@ fn fault_tolerance(facts: &Facts) -> Option<Finding> {
         ));
     }
     if facts.survives.zones == 0 {
+        if let Some(steps) = arbiter_steps(facts) {
+            let message = format!(
+                "The cluster would not survive the loss of a zone, because all voters are in two. \
+                 {steps} an arbiter in a third zone. An arbiter needs no HSM and holds no keys."
+            );
+            return Some(warning(ID, &message, "strongroom cluster join-token --role arbiter"));
+        }
         let message = "The cluster would not survive the loss of a zone. Add voters until no zone \
                        has half of them.";
         return Some(warning(ID, message, ADD_VOTERS));
@@ -119,6 +128,26 @@ fn fault_tolerance(facts: &Facts) -> Option<Finding> {
          time."
     );
     Some(warning(ID, &message, STATUS))
+}
+
+/// If the voters are in exactly two zones and none is an arbiter, returns the start of a sentence
+/// that ends with adding one. An arbiter breaks the tie only between zones of equal size.
+fn arbiter_steps(facts: &Facts) -> Option<String> {
+    if facts.members.iter().any(|member| member.is_arbiter) {
+        return None;
+    }
+    let mut voters = BTreeMap::<&str, usize>::new();
+    for zone in facts.members.iter().filter_map(|member| member.voting_zone.as_deref()) {
+        *voters.entry(zone).or_default() += 1;
+    }
+    let mut zones: Vec<_> = voters.into_iter().collect();
+    zones.sort_by_key(|(_, count)| *count);
+    let [(smaller_zone, fewer), (_, more)] = zones[..] else { return None };
+    Some(if fewer == more {
+        "Add".to_owned()
+    } else {
+        format!("Add {} in the zone {smaller_zone}, and", counted(more - fewer, "voter"))
+    })
 }
 
 fn member_names(facts: &Facts, is_wanted: fn(&MemberFacts) -> bool) -> Option<String> {
@@ -178,7 +207,8 @@ fn drill(facts: &Facts) -> Option<Finding> {
 
 fn bootstrap_token(facts: &Facts) -> Option<Finding> {
     let message = "The bootstrap token is still valid. It has every role and never expires. Give \
-                   each administrator a credential of their own, revoke it, and switch to yours.";
+                   separate credentials to the people who run the cluster and to those who manage \
+                   keys, revoke it, and switch to yours.";
     Some(serious("bootstrap_token", message, &fixes::bootstrap_token(facts.bootstrap_token?)))
 }
 

@@ -79,9 +79,13 @@ pub(super) fn bootstrap_token(token: BootstrapToken) -> String {
     if !token.is_caller {
         return revoke;
     }
-    // The caller may have no other credential, and could not regain a role that they give up.
-    let roles = "admin,operator,officer,user,auditor";
-    format!("strongroom token create administrator --role {roles} --ttl 90d &&\n{revoke}")
+    // The caller may have no other credential, and could not regain a role that they give up. So the
+    // two tokens have every role between them.
+    format!(
+        "strongroom token create cluster-admin --role admin,operator,auditor --ttl 90d &&\n\
+         strongroom token create key-admin --role admin,officer,user --ttl 90d &&\n\
+         {revoke}"
+    )
 }
 
 pub(super) fn renew(credential: &CredentialLifetime) -> String {

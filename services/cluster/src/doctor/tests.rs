@@ -101,6 +101,13 @@ fn expire(facts: &mut Facts, kind: LifetimeKind) {
     facts.expiring = expiry::expiring(&[credential(kind, "billing", 911, 1001)], NOW);
 }
 
+/// Replaces the members with one voter for each letter, which names its zone.
+fn vote_in(facts: &mut Facts, zones: &str) {
+    let voter = |zone: char| MemberFacts { voting_zone: Some(zone.into()), ..Default::default() };
+    facts.members = zones.chars().map(voter).collect();
+    facts.survives.zones = 0;
+}
+
 fn backup(facts: &mut Facts) -> &mut BackupRecord {
     facts.backup.as_mut().unwrap()
 }
@@ -137,6 +144,12 @@ const CASES: &[Case] = &[
     ("warning expiring_certificate", "kms-1", |facts| facts.members[0].warnings.push("`tls`: expires".into())),
     ("serious fault_tolerance", "loss of a node", |facts| facts.survives.nodes = 0),
     ("warning fault_tolerance", "loss of a zone", |facts| facts.survives.zones = 0),
+    ("warning fault_tolerance", "Add an arbiter in a third zone", |facts| vote_in(facts, "aabb")),
+    ("warning fault_tolerance", "join-token --role arbiter", |facts| vote_in(facts, "aabb")),
+    ("warning fault_tolerance", "Add 1 voter in the zone b, and an arbiter", |facts| vote_in(facts, "aba")),
+    ("warning fault_tolerance", "Add voters until", |facts| vote_in(facts, "aaa")),
+    ("warning fault_tolerance", "Add voters until", |facts| vote_in(facts, "aaabc")),
+    ("warning fault_tolerance", "Add voters until", |facts| { vote_in(facts, "aab"); facts.members[1].is_arbiter = true; }),
     ("warning fault_tolerance", "on kms-2,", |facts| facts.members[1].is_voter_without_zone = true),
     ("warning kms_sealed", "kms-sealed on kms-1.", |facts| facts.members[0].hsm = "embedded; protection: kms-sealed".into()),
     ("warning kms_sealed", "an earlier token", |facts| facts.members[0].hsm = "embedded; protection: kms-sealed".into()),
