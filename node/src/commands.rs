@@ -58,7 +58,7 @@ pub(crate) enum Command {
     Restore(restore::Restore),
     /// Wait until the local node can be stopped safely
     Drain(drain::Drain),
-    /// Print the lifecycle phase of the local node; exits with 0 if it is serving
+    /// Print the lifecycle phase of the local node; exits with 0 if it is ready for requests
     Health(health::Health),
     /// Show or set the log level of the local node
     LogLevel(log_level::LogLevel),
