@@ -10,6 +10,7 @@ mod bootstrap_files;
 mod certificate;
 mod descriptors;
 mod drain;
+mod earlier_backups;
 mod failure;
 mod joining;
 mod listeners;

@@ -23,6 +23,8 @@ pub(crate) struct BootstrapConfig {
     /// The cluster's initial `minting` setting (whether admins may grant themselves roles), if this
     /// node bootstraps it.
     pub(crate) minting: Minting,
+    /// Whether to create a cluster although the backup destination holds another one's backups.
+    pub(crate) new_cluster: bool,
 }
 
 /// The files that operators prepared with `strongroom operator grant`.
@@ -49,6 +51,7 @@ pub(super) fn read<'a>(
     let minting = reader.defaulted(&mut section, "minting", "within", |text| {
         text.parse::<Minting>().map_err(|_| "must be \"within\" or \"open\"".into())
     });
+    let new_cluster = reader.flag(&mut section, "new_cluster");
     reader.finish(section);
 
     let operators = match (operators_file, grant_file) {
@@ -88,5 +91,12 @@ pub(super) fn read<'a>(
         );
         reader.add_error(line, reason);
     }
-    Some(BootstrapConfig { expect, secret_file: secret_file?, operators, token_file, minting })
+    Some(BootstrapConfig {
+        expect,
+        secret_file: secret_file?,
+        operators,
+        token_file,
+        minting,
+        new_cluster,
+    })
 }

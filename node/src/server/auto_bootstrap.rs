@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::bootstrap_files;
 use super::failure::ServerError;
 use super::joining::join;
 use super::listeners::duplicate_listener;
 use super::node::{NodeContext, StartMode};
+use super::{bootstrap_files, earlier_backups};
 use crate::admin::{AWAITING_REPLACEMENT, Join, read_join_token};
 use crate::config::JoinConfig;
 
@@ -90,7 +90,14 @@ async fn discover_cluster(
     let spki = node.keys.identity_spki.clone();
     let peers = cluster_service::non_member_transport(&node.slot, &node.keys, node.budget.peers())?;
     let name = node.config.name.clone();
-    let greeting_server = GreetingServer::new(name, Arc::clone(&settings), spki.clone(), returning);
+    let objections = earlier_backups::watch_objection(&node.config);
+    let greeting_server = GreetingServer::new(
+        name,
+        Arc::clone(&settings),
+        spki.clone(),
+        returning,
+        objections.clone(),
+    );
     let listener = duplicate_listener(peers_listener)?;
     let stop = CancellationToken::new();
     // Stop the peer listener when this future completes or is dropped.
@@ -106,7 +113,11 @@ async fn discover_cluster(
             return Err(ServerError::BootstrapFilesChanged);
         }
         let name = &node.config.name;
-        match cluster_service::next_bootstrap_step(&peers, &spki, &settings, name, volume).await {
+        let objection = objections.borrow().clone();
+        let objection = objection.as_deref();
+        let step =
+            cluster_service::next_bootstrap_step(&peers, &spki, &settings, name, volume, objection);
+        match step.await {
             BootstrapStep::Bootstrap => match bootstrap(node, &settings).await {
                 Ok(start_mode) => break start_mode,
                 Err(reason) => {

@@ -19,7 +19,10 @@ use super::failure::ServerError;
 use super::listeners::{ListenerTask, ReservedPort};
 use super::node::NodeContext;
 use super::open::OptionalPorts;
-use super::{admin_requests, certificate, metrics_listener, plain_http, protocols, seeds, stage};
+use super::{
+    admin_requests, certificate, earlier_backups, metrics_listener, plain_http, protocols, seeds,
+    stage,
+};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
 use crate::config::BackupConfig;
@@ -106,6 +109,12 @@ pub(super) fn serve(
             cluster_tasks_stop,
         });
     };
+    if node.config.bootstrap.is_some() && node.config.backup.is_some() {
+        let replica = member.replica.clone();
+        let task =
+            earlier_backups::keep_warning(node.config.clone(), replica, node.warnings.clone());
+        tasks.spawn(until_stopped(task.boxed()));
+    }
     tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
     tasks.spawn(until_stopped(member.certificates.clone().run_revocation_lists().boxed()));
     tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));

@@ -15,7 +15,7 @@ use transport::Peers;
 use zeroize::Zeroizing;
 
 use super::config::AutoBootstrap;
-use super::greeting::greet;
+use super::greeting::{GreetingError, greet};
 use crate::protocol::BootstrapStage;
 
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,18 +48,24 @@ pub enum BootstrapStep {
 #[derive(Clone, Debug, PartialEq)]
 enum PeerReport {
     Responded(BootstrapStage),
+    /// The peer has another bootstrap secret than this node, so it reveals nothing else.
+    OtherSecret,
+    /// The peer is empty, but objects to a new cluster for the given reason.
+    Objects(String),
     /// The peer could not be queried, for the given reason, so it is unknown whether it belongs to
     /// a cluster.
     Unknown(String),
 }
 
 /// Queries all other expected members once, then decides whether to bootstrap, join or wait.
+/// An `objection` keeps this node from bootstrapping, but not from joining.
 pub async fn next_bootstrap_step(
     peers: &Peers,
     own_spki: &[u8],
     auto_bootstrap: &Arc<AutoBootstrap>,
     name: &str,
     volume: VolumeState,
+    objection: Option<&str>,
 ) -> BootstrapStep {
     let expected = auto_bootstrap.expected();
     let mut requests = JoinSet::new();
@@ -71,13 +77,15 @@ pub async fn next_bootstrap_step(
             let deadline = Instant::now() + RPC_TIMEOUT;
             let reported = match greet(&peers, &spki, &auto_bootstrap, &address, deadline).await {
                 Ok(stage) => PeerReport::Responded(stage),
+                Err(GreetingError::OtherSecret) => PeerReport::OtherSecret,
+                Err(GreetingError::Objection(reason)) => PeerReport::Objects(reason),
                 Err(reason) => PeerReport::Unknown(reason.to_string()),
             };
             (other, reported)
         });
     }
     let reported = requests.join_all().await.into_iter().collect();
-    match decide(name, volume, auto_bootstrap.config_digest(), &expected, &reported) {
+    match decide(name, volume, objection, auto_bootstrap.config_digest(), &expected, &reported) {
         Decision::Bootstrap => BootstrapStep::Bootstrap,
         Decision::Join { lineage, operators, addresses } => {
             BootstrapStep::Join { token: auto_bootstrap.full_token(lineage, &operators), addresses }
@@ -96,6 +104,7 @@ enum Decision {
 fn decide(
     name: &str,
     volume: VolumeState,
+    objection: Option<&str>,
     config_digest: [u8; 32],
     expected: &BTreeMap<String, String>,
     reported: &BTreeMap<String, PeerReport>,
@@ -121,6 +130,8 @@ fn decide(
                 closed = Some(other);
             }
             PeerReport::Responded(BootstrapStage::Empty { .. } | BootstrapStage::Returning)
+            | PeerReport::OtherSecret
+            | PeerReport::Objects(_)
             | PeerReport::Unknown(_) => {}
         }
     }
@@ -130,18 +141,22 @@ fn decide(
     if let Some(other) = closed {
         let reason = format!(
             "{other} is a member of a cluster that no longer admits nodes automatically (a \
-             member was removed manually, its operators changed, or it was restored): join by \
-             hand, or have an operator run `strongroom init --renew-grant --config F \
-             --operator-key K` there"
+             member was removed manually, its operators or its bootstrap secret changed, or it was \
+             restored): join by hand, or have an operator run `strongroom init --renew-grant \
+             --config F --operator-key K` there"
         );
         return Decision::Wait { reason, cluster_exists: true };
     }
     if !expected.contains_key(name) {
         return wait(format!("{name} is not among the members that its own configuration expects"));
     }
+    if let Some(reason) = secret_mismatch(reported) {
+        return wait(reason);
+    }
     if volume == VolumeState::Returning {
         return wait("this volume belonged to a cluster, and none of its members answers".into());
     }
+    let mut objection = objection.map(str::to_owned);
     for other in expected.keys().filter(|other| *other != name) {
         match reported.get(other) {
             // Two nodes configured with the same name could each bootstrap a cluster.
@@ -163,8 +178,13 @@ fn decide(
                      bootstrapped"
                 ));
             }
-            Some(PeerReport::Responded(BootstrapStage::Member { .. })) => {
-                unreachable!("cluster members were handled above")
+            Some(
+                PeerReport::Responded(BootstrapStage::Member { .. }) | PeerReport::OtherSecret,
+            ) => {
+                unreachable!("cluster members and other secrets were handled above")
+            }
+            Some(PeerReport::Objects(reason)) => {
+                objection.get_or_insert_with(|| format!("{other} reports: {reason}"));
             }
             Some(PeerReport::Unknown(reason)) => {
                 return wait(format!("{other} has not confirmed yet that it is empty: {reason}"));
@@ -172,11 +192,31 @@ fn decide(
             None => return wait(format!("{other} was not asked")),
         }
     }
+    // An objection advises a restore, which is wrong while an unreachable peer may still be a member.
+    if let Some(reason) = objection {
+        return wait(reason);
+    }
     match expected.keys().next() {
         Some(lowest) if lowest == name => Decision::Bootstrap,
         Some(lowest) => wait(format!("waiting for {lowest} to bootstrap the cluster")),
         None => wait("the configuration lists no expected members".into()),
     }
+}
+
+/// Explains what to do if peers have another bootstrap secret than this node.
+fn secret_mismatch(reported: &BTreeMap<String, PeerReport>) -> Option<String> {
+    let differing = reported.iter().filter(|(_, report)| **report == PeerReport::OtherSecret);
+    let names: Vec<_> = differing.map(|(name, _)| name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "this node's bootstrap secret differs from that of {}, but all nodes must have the \
+             same. To join an existing cluster, copy a member's `secret_file`, `operators_file` and \
+             `grant_file` to this node. To change the secret instead, put the new one on every \
+             member, restart them one at a time, and run `strongroom init --renew-grant --config F \
+             --operator-key K` on one",
+            names.join(", ")
+        )
+    })
 }
 
 #[cfg(test)]
@@ -193,8 +233,19 @@ mod tests {
     /// - `1`: empty and named `n1`
     /// - `r`: the volume once belonged to a cluster
     /// - `m`, `c`: member of a cluster with (`m`) or without (`c`) automatic admission
+    /// - `s`: another bootstrap secret
+    /// - `o`: empty, but objects to a new cluster
     /// - `-`: unreachable
     fn decide_for(name: &str, volume: VolumeState, others: &str) -> Decision {
+        decide_with(name, volume, None, others)
+    }
+
+    fn decide_with(
+        name: &str,
+        volume: VolumeState,
+        objection: Option<&str>,
+        others: &str,
+    ) -> Decision {
         let names = ["n1", "n2", "n3"];
         let expected: BTreeMap<_, _> =
             names.iter().map(|name| ((*name).to_owned(), format!("{name}:8444"))).collect();
@@ -213,11 +264,13 @@ mod tests {
                 'r' => PeerReport::Responded(BootstrapStage::Returning),
                 'm' => PeerReport::Responded(member(Some([3; 32]))),
                 'c' => PeerReport::Responded(member(None)),
+                's' => PeerReport::OtherSecret,
+                'o' => PeerReport::Objects("its backups".into()),
                 _ => PeerReport::Unknown("silent".into()),
             };
             ((*other).to_owned(), reported)
         });
-        decide(name, volume, CONFIG_DIGEST, &expected, &reported.collect())
+        decide(name, volume, objection, CONFIG_DIGEST, &expected, &reported.collect())
     }
 
     #[test]
@@ -242,6 +295,28 @@ mod tests {
                 "{name} {volume:?} {others}: {decision:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_waiting_node_names_the_cause_that_the_operator_must_fix() {
+        use VolumeState::{Empty, Returning};
+        let own = Some("own backups");
+        for (name, volume, objection, others, expected) in [
+            ("n1", Empty, own, "ee", "own backups"),
+            ("n2", Empty, own, "oo", "own backups"),
+            ("n1", Empty, None, "eo", "n3 reports: its backups"),
+            ("n1", Empty, own, "o-", "n3 has not confirmed"),
+            ("n3", Empty, own, "ss", "this node's bootstrap secret differs from that of n1, n2,"),
+            ("n3", Empty, None, "-s", "this node's bootstrap secret differs from that of n2,"),
+            ("n3", Returning, None, "ss", "this node's bootstrap secret differs"),
+        ] {
+            let decision = decide_with(name, volume, objection, others);
+            assert!(
+                matches!(&decision, Decision::Wait { reason, .. } if reason.starts_with(expected)),
+                "{name} {others}: {decision:?}"
+            );
+        }
+        assert!(matches!(decide_with("n1", Empty, own, "mo"), Decision::Join { .. }));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use pipeline::EntropyError;
 use thiserror::Error;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use transport::{
     BoxFuture, Bytes, CallError, Channel, PeerCaller, PeerRejection, Peers, Service, UploadBody,
@@ -16,6 +17,10 @@ use transport::{
 use super::admission::AutoAdmission;
 use super::config::AutoBootstrap;
 use crate::protocol::{BootstrapStage, Greeting, GreetingResponse, JoinRequest, JoinResponse};
+
+/// The rejection of a greeting with a wrong MAC. All releases send this text, and nothing else tells
+/// it from other denials.
+const OTHER_SECRET: &str = "it has another shared secret";
 
 /// Why asking a peer whether it belongs to a cluster failed.
 #[derive(Debug, Error)]
@@ -26,8 +31,11 @@ pub(crate) enum GreetingError {
     Random(#[from] EntropyError),
     #[error(transparent)]
     Malformed(#[from] trust::RecordDecodeError),
-    #[error("it has another shared secret")]
+    #[error("{OTHER_SECRET}")]
     OtherSecret,
+    /// The peer is empty, but objects to a new cluster for this reason.
+    #[error("{0}")]
+    Objection(String),
     #[error("{0}")]
     Rejected(String),
     #[error("it sent an unexpected response")]
@@ -48,7 +56,12 @@ pub(crate) async fn greet(
     let server_spki = &server.server_spki;
     let tag = auto_bootstrap.tag(&[b"greeting", own_spki, server_spki, &nonce]);
     let request = JoinRequest::Greet(Box::new(Greeting { nonce, tag }));
-    let response = server.call(Bytes::from(trust::encode(&request)), deadline).await?;
+    let response = match server.call(Bytes::from(trust::encode(&request)), deadline).await {
+        Err(CallError::Rejected(PeerRejection::Denied(reason))) if reason == OTHER_SECRET => {
+            return Err(GreetingError::OtherSecret);
+        }
+        response => response?,
+    };
     match trust::decode(&response)? {
         JoinResponse::Greeted(greeted) => {
             let GreetingResponse { stage, tag } = *greeted;
@@ -56,9 +69,8 @@ pub(crate) async fn greet(
             let same = crypto::digest::equal(&tag, &expected);
             if same { Ok(stage) } else { Err(GreetingError::OtherSecret) }
         }
-        JoinResponse::Unavailable(reason) | JoinResponse::Refused(reason) => {
-            Err(GreetingError::Rejected(reason))
-        }
+        JoinResponse::Refused(reason) => Err(GreetingError::Objection(reason)),
+        JoinResponse::Unavailable(reason) => Err(GreetingError::Rejected(reason)),
         JoinResponse::Identity { .. }
         | JoinResponse::Pending { .. }
         | JoinResponse::Admitted(_)
@@ -84,7 +96,7 @@ fn build_response(
     let Greeting { nonce, tag } = greeting;
     let expected = auto_bootstrap.tag(&[b"greeting", client_spki, own_spki, nonce]);
     if !crypto::digest::equal(tag, &expected) {
-        return Err(PeerRejection::Denied("it has another shared secret".into()));
+        return Err(PeerRejection::Denied(OTHER_SECRET.into()));
     }
     let tag = response_tag(auto_bootstrap, own_spki, client_spki, nonce, &stage);
     Ok(JoinResponse::Greeted(Box::new(GreetingResponse { stage, tag })))
@@ -109,6 +121,8 @@ pub struct GreetingServer {
     own_spki: Vec<u8>,
     /// Whether this node's volume once belonged to a cluster.
     returning: bool,
+    /// Why this node does not agree to a new cluster, if it does not.
+    objection: watch::Receiver<Option<String>>,
 }
 
 impl GreetingServer {
@@ -117,8 +131,9 @@ impl GreetingServer {
         auto_bootstrap: Arc<AutoBootstrap>,
         own_spki: Vec<u8>,
         returning: bool,
+        objection: watch::Receiver<Option<String>>,
     ) -> Self {
-        Self { name, auto_bootstrap, own_spki, returning }
+        Self { name, auto_bootstrap, own_spki, returning, objection }
     }
 
     fn handle_greeting(
@@ -145,6 +160,10 @@ impl GreetingServer {
         };
         let response =
             build_response(&self.auto_bootstrap, &self.own_spki, &spki, &greeting, stage)?;
+        // The node that bootstraps may have no bucket or another one, so each node has a veto. Only
+        // a peer that has proved the secret learns the reason.
+        let objection = self.objection.borrow().clone().filter(|_| !self.returning);
+        let response = objection.map_or(response, JoinResponse::Refused);
         Ok(Bytes::from(trust::encode(&response)))
     }
 }

@@ -25,6 +25,8 @@ pub enum WarningKind {
     LogFile,
     /// This node's TLS certificate lacks some of its host names.
     Names,
+    /// This cluster may have taken the place of a lost one, or an empty one could take its place.
+    NewCluster,
     /// The process's limit on open files is too low.
     OpenFiles,
     /// A problem with this node's advertised peer address.
@@ -48,6 +50,7 @@ impl Label for WarningKind {
             Self::Fenced,
             Self::LogFile,
             Self::Names,
+            Self::NewCluster,
             Self::OpenFiles,
             Self::PeerAddress,
             Self::Raft,
@@ -66,6 +69,7 @@ impl Label for WarningKind {
             Self::Fenced => "doubt",
             Self::LogFile => "log.file",
             Self::Names => "api.names",
+            Self::NewCluster => "bootstrap.new_cluster",
             Self::OpenFiles => "nofile",
             Self::PeerAddress => "peers.advertise",
             Self::Raft => "raft",
