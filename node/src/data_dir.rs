@@ -3,6 +3,7 @@
 
 mod error;
 mod node_file;
+mod restore_lock;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -15,6 +16,7 @@ use node_file::FILE;
 
 pub(crate) use error::DataDirError;
 pub(crate) use node_file::{LocalMembership, REPLICA};
+pub(crate) use restore_lock::RestoreLock;
 
 /// A marker file that exists during an automatic bootstrap or join. After a crash, it causes the
 /// partial data to be discarded.

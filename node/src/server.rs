@@ -22,6 +22,7 @@ mod peer_router;
 mod plain_http;
 mod protocols;
 mod recovery;
+mod restore_pause;
 mod seeds;
 mod serve;
 mod signals;
@@ -73,7 +74,12 @@ pub(crate) async fn run(
             None => return ExitCode::SUCCESS,
         },
         Ok(StopReason::RemovedPermanently(why)) => ServerError::Removed(why),
-        Ok(StopReason::Replaced | StopReason::Removed | StopReason::BootstrapAbandoned) => {
+        Ok(
+            StopReason::Replaced
+            | StopReason::Removed
+            | StopReason::BootstrapAbandoned
+            | StopReason::Restoring,
+        ) => {
             // A signal that arrived during the drain would be lost in the restart.
             if stop.is_cancelled() && unhandled.is_none() {
                 return ExitCode::SUCCESS;
@@ -126,8 +132,10 @@ async fn serve_as_member(
         Some(local) => Some(StartMode::Resume(local)),
         None => {
             let vault = protocols::serve_before_init(&node, optional.vault.as_ref())?;
-            let start_mode =
-                wait_for_membership(&node, (api.as_ref(), &peers), &mut requests, stop).await;
+            let start_mode = tokio::select! {
+                start_mode = wait_for_membership(&node, (api.as_ref(), &peers), &mut requests, stop) => start_mode,
+                () = restore_pause::requested(node.dir.path()) => return Ok(StopReason::Restoring),
+            };
             if let Some(listener) = vault {
                 listener.shutdown().await;
             }
@@ -161,7 +169,10 @@ async fn serve_as_member(
     }
     let stopped = stopped?;
     match stopped {
-        StopReason::Requested | StopReason::Replaced | StopReason::RemovedPermanently(_) => {}
+        StopReason::Requested
+        | StopReason::Replaced
+        | StopReason::Restoring
+        | StopReason::RemovedPermanently(_) => {}
         StopReason::Removed => {
             node.dir.leave(&local)?;
             info!(node = %local.node, name = local.name, "this node was removed: its data was moved aside, and it will join again");

@@ -15,7 +15,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::shared::{CONFIG, exit_code_with, print_secret, text};
+use super::shared::{CONFIG, exit_code_with, export_lines, print_secret, text};
 use super::sysexits::{CommandError, Sysexits};
 use super::{dual_control, membership};
 use crate::admin::{AdminClient, BootstrapResponse, ClaimRequest, ClaimResponse, Takeover, ToSign};
@@ -130,6 +130,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         ));
     }
     let (keys, printed) = init.keys()?;
+    let grant = if init.renew_grant { Grant::Renew } else { Grant::Keep };
     let bootstrapped = if auto_bootstrap.is_some() {
         if init.minting.is_some() {
             print_stderr(format_args!(
@@ -141,7 +142,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         // `--operator-key -` exists only in memory, so it is installed later, once it has been
         // printed and cannot be lost.
         if printed.is_none() {
-            take_over(&admin, &keys, &init).await?;
+            take_over(&admin, &keys, init.threshold, grant).await?;
         }
         if init.renew_grant {
             print_stderr(format_args!("the expected members can join without approval again"));
@@ -188,7 +189,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         print_secret(&(serde_json::to_string_pretty(&output).map_err(text)? + "\n"))?;
     }
     if auto_bootstrap.is_some() && is_printed {
-        take_over(&admin, &keys, &init).await.map_err(|reason| {
+        take_over(&admin, &keys, init.threshold, grant).await.map_err(|reason| {
             format!("the printed operator key was not installed; run this command again: {reason}")
         })?;
     }
@@ -348,11 +349,33 @@ async fn wait_for_auto_bootstrap(
     }
 }
 
+/// Lets the other nodes in `[bootstrap]` join a restored cluster, and waits for them.
+pub(super) async fn readmit_expected(
+    admin: &AdminClient,
+    keys: &[OperatorKey],
+) -> Result<(), String> {
+    wait_for_auto_bootstrap(admin, true, Duration::ZERO).await?;
+    // The threshold applies only if the operators change, and these keys are the cluster's own.
+    take_over(admin, keys, 1, Grant::Renew).await?;
+    wait_for_auto_bootstrap(admin, true, MEMBERS_TIMEOUT.duration()).await.map(drop)
+}
+
+/// What happens to the grant with which the nodes in `[bootstrap]` join.
+#[derive(Clone, Copy, PartialEq)]
+enum Grant {
+    Keep,
+    Renew,
+}
+
 /// Replaces the temporary operator key from an automatic bootstrap with the user's keys.
-async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Result<(), String> {
+async fn take_over(
+    admin: &AdminClient,
+    keys: &[OperatorKey],
+    threshold: u16,
+    grant: Grant,
+) -> Result<(), String> {
     let operators: Vec<String> = keys.iter().map(|key| STANDARD.encode(key.public().0)).collect();
-    let threshold = init.threshold;
-    let renew_grant = init.renew_grant;
+    let renew_grant = grant == Grant::Renew;
     let prepare = ClaimRequest::Prepare { operators, threshold, renew_grant };
     let deadline = Instant::now() + TAKEOVER_TIMEOUT;
     // The signed operator change lists the current members, so it is rejected if a node joins
@@ -401,16 +424,12 @@ async fn sign(
 /// Formats the result of `init` as shell `export` lines. Certificates and keys are included as PEM
 /// text, which the CLI accepts in place of a file path.
 fn shell_exports(output: &InitOutput) -> Zeroizing<String> {
-    // No escaping is needed, because none of the values can contain a quote.
-    let line = |name: &str, value: &str| format!("export {name}='{}'\n", value.trim_end());
     let InitOutput { founding: bootstrapped, operator_key } = output;
-    let mut text = Zeroizing::new(String::with_capacity(4096));
     let addresses = bootstrapped.addresses.iter().map(|address| format!("https://{address}"));
-    text.push_str(&line("STRONGROOM_ADDR", &addresses.collect::<Vec<_>>().join(",")));
-    text.push_str(&line("STRONGROOM_TOKEN", &bootstrapped.token));
-    text.push_str(&line("STRONGROOM_CACERT", &bootstrapped.ca));
-    if let Some(key) = operator_key {
-        text.push_str(&line("STRONGROOM_OPERATOR_KEY", key));
-    }
-    text
+    export_lines(&[
+        ("STRONGROOM_ADDR", Some(&addresses.collect::<Vec<_>>().join(","))),
+        ("STRONGROOM_TOKEN", Some(&bootstrapped.token)),
+        ("STRONGROOM_CACERT", Some(&bootstrapped.ca)),
+        ("STRONGROOM_OPERATOR_KEY", operator_key.as_deref()),
+    ])
 }

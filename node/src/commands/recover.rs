@@ -23,7 +23,7 @@ use trust::MemberStatement;
 
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{
-    OldCredentials, Predecessor, Signers, StorageOptions, SuccessorOptions, import_keks,
+    OldCredentials, Predecessor, Signers, Startup, StorageOptions, SuccessorOptions, import_keks,
     needed_epochs, plan_successor, seed_replica,
 };
 use super::sysexits::{CommandError, Sysexits};
@@ -86,7 +86,12 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             print_stderr(format_args!("warning: {warning}"));
         }
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
-        let member = recover.signers.sign_first_member(&config, keys, &survivor)?;
+        let member = recover.signers.sign_first_member(
+            &recover.signers.read_keys()?,
+            &config,
+            keys,
+            &survivor,
+        )?;
         let own_share = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
         let shares = import_keks(slot, &needed_epochs(&survivor)?, own_share).await?;
         Ok::<_, CommandError>((survivor, member, shares, warning))
@@ -122,7 +127,9 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
         print_stderr(format_args!("this node's previous data is kept in {}", saved_path.display()));
         Ok::<_, String>(report)
     });
-    Ok(report.await.map_err(text)??.print()?)
+    let report = report.await.map_err(text)??;
+    report.print_notes(Startup::Manual);
+    Ok(report.print_json()?)
 }
 
 /// Returns a warning if the continuous backup may have changes that this node lacks, which a

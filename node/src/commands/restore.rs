@@ -3,6 +3,10 @@
 //! Before changing anything, it verifies the whole backup, the operator signatures, and that the HSM
 //! can obtain every KEK in use. The HSM may already hold a KEK, may have belonged to a member of
 //! the old cluster, or may receive the KEK from a recovery kit.
+//!
+//! The node's server may be stopped, or running without a cluster.
+
+mod empty_node;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,24 +21,27 @@ use model_types::Epoch;
 use raft_store::backup::BackupSummary;
 use trust::{KitStatement, MemberStatement};
 
+use self::empty_node::EmptyNode;
 use super::archives::AuditArchives;
 use super::backup_source;
+use super::init::readmit_expected;
 use super::kits::escrowed_kek;
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{
-    OldCredentials, PlannedSuccessor, Predecessor, Signers, StorageOptions, SuccessorOptions,
-    import_keks, needed_epochs, plan_successor, seed_replica,
+    OldCredentials, PlannedSuccessor, Predecessor, Signers, Startup, StorageOptions,
+    SuccessorOptions, import_keks, needed_epochs, plan_successor, seed_replica,
 };
 use super::sysexits::{CommandError, Sysexits};
 use super::tombstones::read_tombstones;
+use crate::admin::AdminClient;
 use crate::config::Config;
-use crate::data_dir::DataDir;
 use crate::logging::print_stderr;
 use crate::slot;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Restore {
-    /// The configuration file of the new cluster's first node; its data directory must be empty
+    /// The configuration file of the new cluster's first node; its data directory must be empty.
+    /// If its server is running and has `[bootstrap]`, the other expected nodes join at once
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
     /// A folder or `s3://BUCKET/PREFIX` to restore its most recent state, or one backup file
@@ -65,6 +72,9 @@ pub(crate) struct Restore {
     /// The reason for the restore, which the new cluster records
     #[arg(long, default_value = "")]
     reason: String,
+    /// Print shell `export` lines instead of JSON
+    #[arg(long)]
+    shell: bool,
     #[command(flatten)]
     sysexits: Sysexits,
 }
@@ -76,6 +86,7 @@ pub(crate) fn run(restore: Restore) -> ExitCode {
 
 async fn restore_cluster(config: Config, restore: Restore) -> Result<(), CommandError> {
     let Restore { from, identity, kit_shares, tombstones, audit, signers, reason, .. } = restore;
+    let operators = signers.read_keys()?;
     // Use the data directory's disk, because a container's temporary directory is often in memory.
     let disk = config.data_dir.ancestors().find(|dir| dir.is_dir());
     let disk = disk.unwrap_or(Path::new(".")).to_owned();
@@ -101,13 +112,14 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         if restore.suspend_credentials { OldCredentials::Suspend } else { OldCredentials::Drop };
     let kit = combine(&kit_shares)?;
 
-    let dir = DataDir::lock(&config.data_dir)?;
-    if dir.read(&config.name)?.is_some() || dir.has_replica() {
-        let dir = config.data_dir.display();
-        return Err(format!("{dir} belongs to a node already: restore on an empty one").into());
-    }
+    let node = EmptyNode::take(&config).await?;
+    let startup = match (node.has_server(), config.bootstrap.is_some() && signers.are_all_local()) {
+        (false, _) => Startup::Manual,
+        (true, false) => Startup::ServerRuns,
+        (true, true) => Startup::Automatic,
+    };
     let import = async |slot: &Slot, keys: &NodeKeys| {
-        let member = signers.sign_first_member(&config, keys, &backup.records)?;
+        let member = signers.sign_first_member(&operators, &config, keys, &backup.records)?;
         Ok::<_, CommandError>((
             member,
             import_backup_keks(slot, keys, &backup, kit.as_ref()).await?,
@@ -120,17 +132,31 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     let coverage = Some(coverage);
     let options =
         SuccessorOptions { member, reason, credentials, tombstones, audit_from, coverage };
+    let storage = StorageOptions::from_config(&config);
     let report = tokio::task::spawn_blocking(move || {
-        let storage = StorageOptions::from_config(&config);
+        let dir = node.dir();
         let successor = plan_from_backup(&storage, &backup, options, shares)?;
         let records = &backup.records;
         if let Some(archives) = &archives {
             archives.save_unverified(dir.path(), records)?;
         }
         let mut leaves = archives.as_ref().map(|archives| archives.batches(records));
-        seed_replica(&dir, &storage, successor, records, leaves.as_mut().map(|leaves| leaves as _))
+        seed_replica(dir, &storage, successor, records, leaves.as_mut().map(|leaves| leaves as _))
     });
-    Ok(report.await.map_err(text)??.print()?)
+    let report = report.await.map_err(text)??;
+    report.print_notes(startup);
+    if restore.shell { report.print_exports(&config.api_address()) } else { report.print_json() }?;
+    if startup == Startup::Automatic {
+        readmit_expected(&AdminClient::new(&config.data_dir), &operators).await.map_err(
+            |reason| {
+                format!(
+                    "the cluster is restored, but the other nodes cannot join yet: {reason}. Run \
+                 `strongroom init --renew-grant` on this node, or join them by hand"
+                )
+            },
+        )?;
+    }
+    Ok(())
 }
 
 /// Imports every KEK that a backup needs into the HSM, and returns the HSM's shares of them.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use rustix::process::geteuid;
+use zeroize::Zeroizing;
 
 use super::sysexits::{CommandError, ExitKind, Sysexits};
 use crate::admin::AdminClient;
@@ -103,6 +104,18 @@ pub(super) fn print_secret(secret: &str) -> Result<(), String> {
     let mut stdout = std::io::stdout().lock();
     let written = stdout.write_all(secret.as_bytes()).and_then(|()| stdout.flush());
     written.map_err(|error| format!("cannot write the output, which is shown only once: {error}"))
+}
+
+/// Formats a shell `export` line for each variable that has a value.
+pub(super) fn export_lines(variables: &[(&str, Option<&str>)]) -> Zeroizing<String> {
+    let mut lines = Zeroizing::new(String::with_capacity(4096));
+    for (name, value) in variables {
+        // No escaping is needed, because no address, token or PEM text contains a quote.
+        if let Some(value) = value {
+            lines.extend(["export ", name, "='", value.trim_end(), "'\n"]);
+        }
+    }
+    lines
 }
 
 pub(super) fn text(error: impl std::fmt::Display) -> String {

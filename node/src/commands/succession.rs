@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
-use crypto::sign::{MEMBER, OperatorPublic};
+use crypto::sign::{MEMBER, OperatorKey, OperatorPublic};
 use hsm::{NodeKeys, Slot};
 use model::{
     Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState, Records,
@@ -22,7 +22,7 @@ use trust::{MemberStatement, TrustRoot};
 
 use super::backup_source::Coverage;
 use super::key_counts::KeyCounts;
-use super::shared::{print_secret, text};
+use super::shared::{export_lines, print_secret, text};
 use super::succession_warnings::warnings;
 use crate::config::Config;
 use crate::data_dir::{DataDir, LocalMembership};
@@ -108,6 +108,17 @@ pub(crate) struct PlannedSuccessor {
     from: String,
     key_counts: KeyCounts,
     coverage: Option<Coverage>,
+}
+
+/// How the new cluster gets its first server and its other nodes.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Startup {
+    /// The operator starts the server, and lets the other nodes join.
+    Manual,
+    /// The server is running, and the operator lets the other nodes join.
+    ServerRuns,
+    /// The server is running, and the command lets the other nodes in `[bootstrap]` join.
+    Automatic,
 }
 
 /// The JSON output of a successful `restore` or `recover`.
@@ -263,20 +274,30 @@ pub(crate) fn plan_successor<R: Records>(
 }
 
 impl Signers {
+    /// Reads the private keys of the operators on this machine. Standard input can be read only once.
+    pub(crate) fn read_keys(&self) -> Result<Vec<OperatorKey>, String> {
+        cli::kit::operator_keys(&self.operator_keys).map_err(text)
+    }
+
+    /// Whether no operator signs on another machine.
+    pub(crate) fn are_all_local(&self) -> bool {
+        self.change.is_none()
+    }
+
     /// Builds the operator-signed membership record that makes this node the new cluster's first
-    /// member. The operators' private keys are in memory only during this call.
+    /// member.
     pub(crate) fn sign_first_member(
         &self,
+        operators: &[OperatorKey],
         config: &Config,
         keys: &NodeKeys,
         records: &impl Records,
     ) -> Result<Member, String> {
         let (cluster, pinned) = trust_root(records)?;
         let statement = member_statement(&cluster, &config.name, keys);
-        let operators = cli::kit::operator_keys(&self.operator_keys).map_err(text)?;
         let bytes = statement.to_bytes();
         let mut signatures =
-            cli::signed_file::sign_member(&statement, &operators, self.change.as_deref())
+            cli::signed_file::sign_member(&statement, operators, self.change.as_deref())
                 .map_err(text)?;
         // The audit log must list only operators who really signed.
         signatures.retain(|it| {
@@ -411,25 +432,42 @@ pub(crate) fn seed_replica(
 }
 
 impl SuccessorReport {
-    /// Prints the result as JSON to stdout, and the next steps to stderr.
-    pub(crate) fn print(&self) -> Result<(), String> {
+    /// Prints the result as JSON to stdout.
+    pub(crate) fn print_json(&self) -> Result<(), String> {
+        print_secret(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
+    }
+
+    /// Prints the variables with which commands reach the node at `address`.
+    pub(crate) fn print_exports(&self, address: &str) -> Result<(), String> {
+        print_secret(&export_lines(&[
+            ("STRONGROOM_ADDR", Some(&format!("https://{address}"))),
+            ("STRONGROOM_TOKEN", self.token.as_deref()),
+            ("STRONGROOM_CACERT", self.ca.as_deref()),
+        ]))
+    }
+
+    /// Prints the warnings and the next steps to stderr.
+    pub(crate) fn print_notes(&self, startup: Startup) {
         for warning in &self.warnings {
             print_stderr(format_args!("warning: {warning}"));
         }
-        print_stderr(format_args!(
-            "created the cluster {} with one node: start `strongroom server`, then join the \
-             other nodes",
-            self.cluster_id
-        ));
+        let next = match startup {
+            Startup::Manual => "start `strongroom server`, then join the other nodes",
+            Startup::ServerRuns => "its server now starts, so join the other nodes",
+            Startup::Automatic => "the other nodes in [bootstrap] now join it",
+        };
+        print_stderr(format_args!("created the cluster {} with one node: {next}", self.cluster_id));
         print_stderr(format_args!(
             "the leader will rotate the symmetric encryption keys. Asymmetric, MAC, imported and \
              deterministic keys stay as they are: `strongroom status` lists them for their owners"
         ));
         if self.token.is_some() {
-            print_stderr(format_args!(
-                "nodes with [bootstrap] join only after you run `strongroom init --renew-grant \
-                 --config FILE --operator-key FILE` on this node"
-            ));
+            if startup != Startup::Automatic {
+                print_stderr(format_args!(
+                    "nodes with [bootstrap] join only after you run `strongroom init --renew-grant \
+                     --config FILE --operator-key FILE` on this node"
+                ));
+            }
             match self.suspended_credentials {
                 Some(count) => print_stderr(format_args!(
                     "suspended credentials: {count}. Review them with `strongroom credential \
@@ -451,6 +489,5 @@ impl SuccessorReport {
                 ));
             }
         }
-        print_secret(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
     }
 }

@@ -16,7 +16,7 @@ use super::descriptors::DescriptorBudget;
 use super::failure::ServerError;
 use super::listeners::ReservedPort;
 use super::node::{NodeContext, hsm_mismatch_message};
-use super::{bootstrap_files, certificate, listeners, metrics_listener};
+use super::{bootstrap_files, certificate, listeners, metrics_listener, restore_pause};
 use crate::admin::{self, AWAITING_REPLACEMENT, AdminRequest, AdminState, LifecycleState};
 use crate::config::Config;
 use crate::data_dir::DataDir;
@@ -66,6 +66,12 @@ pub(super) async fn open(
         crl: reserve("crl", config.crl.listen)?,
     };
     let admin_probes = metrics_listener::serve(config.admin_listen, budget.metrics)?;
+    if let Some(api) = &api {
+        restore_pause::wait_for_end(&config, api, budget.api, stop).await?;
+        if stop.is_cancelled() {
+            return Ok(None);
+        }
+    }
     let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
     let local = dir.read(&config.name)?;

@@ -40,6 +40,8 @@ pub(super) enum StopReason {
     Removed,
     /// The attempt to create a new cluster was given up: restart with an empty data directory.
     BootstrapAbandoned,
+    /// `strongroom restore` needs the data directory and the HSM: restart, and wait for it.
+    Restoring,
     /// The node was removed, and cannot rejoin without an operator.
     RemovedPermanently(&'static str),
 }
