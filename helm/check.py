@@ -19,6 +19,7 @@ from typing import Any
 import helm_python as helm
 import yaml
 
+import apply_job
 import laws
 import schemas
 import sites
@@ -26,6 +27,7 @@ from installations import (
     ARBITER,
     AWS_SEAL,
     AZURE_SEAL,
+    EKS,
     FIRST_CHARTS,
     FIRST_SITE,
     GCP_PROVIDER,
@@ -45,7 +47,7 @@ FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom
 
 CONFIGURATION = CHART.parent.parent / "docs" / "reference" / "configuration.md"
 # The pages that say how to build the chart's default image.
-INSTALL_PAGES = [CHART / "README.md", CHART.parent.parent / "docs" / "operating" / "deploy.md"]
+INSTALL_PAGES = [CHART / "README.md", *(CHART.parent.parent / "docs" / "operating").glob("deploy*.md")]
 STATIC_POD = CHART.parent.parent / "packaging" / "kubernetes" / "strongroom-k8s-kms.yaml"
 # In the notes, when the hosts must already have the image.
 LOAD_HINT = "names no registry"
@@ -83,6 +85,8 @@ def problems() -> Iterator[str]:
     yield from of_access()
     yield from of_maintenance()
     yield from sites.problems()
+    yield from apply_job.problems()
+    yield from of_new_cluster()
     yield from of_site_upgrades()
     yield from of_seal_audiences()
     yield from of_seal_upgrades()
@@ -392,6 +396,17 @@ def of_access() -> Iterator[str]:
                 yield f"tokenReview {review}: the ClusterRoleBinding is {'missing' if is_bound else 'made'}"
 
 
+def of_new_cluster() -> Iterator[str]:
+    """Only the value waives the wait for a restore, and it reaches the nodes without a restart."""
+    usual, waived = render(EKS), render(EKS | {"bootstrap": EKS["bootstrap"] | {"newCluster": True}})
+    if ["bootstrap.new_cluster" in laws.keys(release.objects) for release in (usual, waived)] != [False, True]:
+        yield "bootstrap.new_cluster must be written exactly if bootstrap.newCluster is true"
+    if pods(usual) != pods(waived):
+        yield "bootstrap.newCluster restarts the nodes"
+    if "form no cluster while" not in usual.notes or "set bootstrap.newCluster=false" not in waived.notes:
+        yield "the notes do not explain bootstrap.newCluster"
+
+
 def of_maintenance() -> Iterator[str]:
     """Everything a node has, and no server: a person works on its volume."""
     pod, idle = (pods(render(values))["spec"] for values in ({}, {"maintenance": True}))
@@ -413,8 +428,8 @@ def read_by(program: pathlib.Path) -> Iterator[str]:
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "node.toml")
         for name, installation in INSTALLATIONS.items():
-            for one in render(installation.values).objects:
-                for text in one["data"].values() if one["kind"] == "ConfigMap" else []:
+            for one in laws.node_config_maps(render(installation.values).objects):
+                for text in one["data"].values():
                     file.write_text(text)
                     asked = [str(program), "health", "--config", str(file)]
                     said = subprocess.run(asked, capture_output=True, text=True, check=False).stderr

@@ -104,6 +104,10 @@ VAULT_SEAL: Values = {"kind": "vault", "key": "transit/kms", "endpoint": "https:
 GCP_PROVIDER = "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/kms/providers/east"
 
 
+CA = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
+APPLY: Values = {"files": {"shop.toml": '[[namespace]]\nname = "shop"\n'}, "caCertificate": CA}
+
+
 def sealed(seal: Values, **changes: str | None) -> Values:
     """The values of a release with this seal. A change to `None` removes a key."""
     return {"hsm": {"seal": {key: value for key, value in (seal | changes).items() if value is not None}}}
@@ -270,6 +274,14 @@ INSTALLATIONS: dict[str, Installation] = {
     ),
     "without the console": Installation({"console": {"enabled": False}}),
     "behind a balancer that hides addresses": Installation({"access": {"failures_max": 0}}),
+    "configuration from files, on EKS": Installation(EKS | {"apply": APPLY | {"prune": True}}),
+    "configuration from a ConfigMap, with Argo CD": Installation(
+        {"fullnameOverride": "k" * 45, "tls": {"secretName": "api-tls"}, "apply": {"configMapName": "kms-files"}},
+        offline=True,
+    ),
+    "a new cluster beside old backups": Installation(
+        {"backup": SCHEDULE | {"s3": BUCKET}, "bootstrap": {"newCluster": True}}
+    ),
     "one person who does everything": Installation({"bootstrap": {"minting": "open"}}),
     "pods that log in with their accounts": Installation({"access": {"tokenReview": {"enabled": True}}}),
     "one identity provider, and an account that somebody else binds": Installation(
@@ -436,6 +448,12 @@ INSTALLATIONS: dict[str, Installation] = {
 # What must be refused, and a word of the reason that the person is told.
 REFUSED: dict[str, tuple[Values, str]] = {
     "an even number of nodes": ({"replicas": 4}, "replicas"),
+    "files from two sources": ({"apply": APPLY | {"configMapName": "files"}}, "exclude each other"),
+    "files without a CA": ({"apply": APPLY | {"caCertificate": ""}}, "apply.caCertificate must be set"),
+    "a path instead of a CA": ({"apply": APPLY | {"caCertificate": "ca.pem"}}, "caCertificate"),
+    "a file that `apply` would skip": ({"apply": APPLY | {"files": {"shop.yaml": ""}}}, "shop.yaml"),
+    "a file name with an unescaped dot": ({"apply": APPLY | {"files": {"shop": {"toml": ""}}}}, "shop"),
+    "files for an arbiter": (ARBITER | {"apply": APPLY}, "apply must not be set"),
     "a number as text": ({"replicas": "3"}, "replicas"),
     "a value that does not exist": ({"replica": 3}, "replica"),
     "a device without its library": ({"hsm": {"kind": "pkcs11"}}, "module"),

@@ -26,9 +26,9 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
         if not all(NAME.fullmatch(part) for part in parts):
             yield f"{kind} {name} is no name"
     (stateful,) = kinds["StatefulSet"]
-    *before, now = kinds["ConfigMap"]
+    *before, now = node_config_maps(objects)
     is_arbiter = tomllib.loads(now["data"][f"{stateful['metadata']['name']}-0.toml"])["node"].get("arbiter", False)
-    for pod in [stateful["spec"]["template"], *kinds["Pod"]]:
+    for pod in [stateful["spec"]["template"], *other_pods(objects)]:
         if pod["spec"]["automountServiceAccountToken"] is not False:
             yield "an account's token is mounted"
     yield from of_pods(stateful, "HTTP" if is_arbiter else "HTTPS")
@@ -43,6 +43,18 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
     yield from of_seal(now["data"], objects, stateful)
     if not is_arbiter:
         yield from of_first_chart(before[0]["data"], replicas)
+
+
+def node_config_maps(objects: list[Object]) -> list[Object]:
+    """The ConfigMaps with the nodes' configuration, without the one that holds the user's files."""
+    return [one for one in objects if one["kind"] == "ConfigMap" and not one["metadata"]["name"].endswith("-apply")]
+
+
+def other_pods(objects: list[Object]) -> list[Object]:
+    """The pods and pod templates that are not nodes."""
+    jobs = [one["spec"]["jobTemplate"] for one in objects if one["kind"] == "CronJob"]
+    jobs += [one for one in objects if one["kind"] == "Job"]
+    return [job["spec"]["template"] for job in jobs] + [one for one in objects if one["kind"] == "Pod"]
 
 
 def of_pods(stateful: Object, probe_scheme: str) -> Iterator[str]:
@@ -101,9 +113,7 @@ def of_services(services: list[Object], stateful: Object) -> Iterator[str]:
 def of_selectors(objects: list[Object], stateful: Object) -> Iterator[str]:
     """What selects the nodes selects all of them, and no other pod of the chart."""
     nodes = stateful["spec"]["template"]["metadata"]["labels"]
-    others = [one["metadata"]["labels"] for one in objects if one["kind"] == "Pod"]
-    jobs = [one["spec"]["jobTemplate"]["spec"] for one in objects if one["kind"] == "CronJob"]
-    others += [job["template"]["metadata"]["labels"] for job in jobs]
+    others = [pod["metadata"]["labels"] for pod in other_pods(objects)]
     for one in objects:
         spec = one.get("spec", {})
         selector = spec.get("selector") or spec.get("podSelector")
@@ -246,8 +256,7 @@ def of_seal(files: dict[str, str], objects: list[Object], stateful: Object) -> I
     mounted = [f"/etc/strongroom/seal/{item['path']}" for part in projections for item in part.get("items", [part])]
     if any(mounted.count(path) != 1 for key, path in hsm["seal"].items() if key.endswith("_file")):
         yield f"the seal's files must each be mounted once, but there are {mounted}"
-    jobs = [one["spec"]["jobTemplate"]["spec"]["template"] for one in objects if one["kind"] == "CronJob"]
-    for other in jobs + [one for one in objects if one["kind"] == "Pod"]:
+    for other in other_pods(objects):
         spec = other["spec"]
         if spec.get("serviceAccountName") == pod["serviceAccountName"] or volumes["seal"] in spec.get("volumes", []):
             yield "a pod that is not a node has the seal's identity"
@@ -275,7 +284,7 @@ def of_first_chart(files: dict[str, str], replicas: int) -> Iterator[str]:
 
 def keys(objects: list[Object]) -> set[str]:
     """The configuration's keys that are written, as `section.key`."""
-    files = [text for one in objects if one["kind"] == "ConfigMap" for text in one["data"].items()]
+    files = [text for one in node_config_maps(objects) for text in one["data"].items()]
     sections = [part for file, text in files if file.endswith(".toml") for part in tomllib.loads(text).items()]
     values = [(f"{section}.{key}", value) for section, settings in sections for key, value in settings.items()]
     sections += [(name, table) for name, table in values if isinstance(table, dict)]

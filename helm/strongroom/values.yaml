@@ -27,7 +27,7 @@ zones: []
 # One zone for all pods, instead of `zones`. In a cluster of several releases, this names the site.
 zone: ""
 
-# Gives each pod a Service for other sites (docs/operating/deploy.md, "Several Kubernetes clusters").
+# Gives each pod a Service for other sites (docs/operating/deploy-kubernetes.md, "Several Kubernetes clusters").
 external:
   # The DNS name or IP address of each pod's Service, in ordinal order. Nodes advertise it to all peers (port
   # 8444) and to clients (port 8443). A change takes effect when the pod restarts.
@@ -72,6 +72,24 @@ bootstrap:
   # With `within` (the default), callers cannot grant themselves roles that they lack. With `open`, admins
   # and operators can. Applies only when the cluster is first created.
   minting: ""
+  # The nodes form no cluster while backup.s3 holds backups or cannot be listed, so that an empty cluster cannot
+  # take a lost one's place. Set to true to form one anyway, and back to false afterwards. No pod restarts.
+  newCluster: false
+
+# A Job that runs `strongroom apply` after each install, upgrade and Argo CD sync. It logs in as the service account
+# <name>-apply, which you must first give access (docs/operating/deploy-kubernetes.md, "Configuration from files").
+apply:
+  # The text of each file, by a name that ends with .toml or .json: --set-file 'apply.files.shop\.toml=shop.toml'
+  files: {}
+  # An existing ConfigMap with such files, instead of `files`.
+  configMapName: ""
+  # Also remove what the files claim but no longer list, as `strongroom apply --prune` does.
+  prune: false
+  # The output of `strongroom cluster ca`. If you set `tls`, the default is the `ca.crt` in its Secret.
+  caCertificate: ""
+  # The API's host:port, if your certificate lacks the name <name>.<namespace>.svc.
+  address: ""
+  resources: {}
 
 hsm:
   # `embedded` is a token in a file, which needs `seal` in production. `pkcs11` uses a real device.
@@ -175,7 +193,7 @@ vault:
 console:
   enabled: true
 
-# Authentication settings. Add issuers, bindings and policies to the running cluster (docs/using/access.md).
+# Authentication settings. Add issuers, bindings and policies with `apply`, or by hand (docs/using/access.md).
 access:
   # Identity provider hosts that nodes may contact, as `host` or `host:port`. If empty, all are allowed.
   hosts: []
@@ -355,7 +373,7 @@ terminationGracePeriodSeconds: 60
 # Startup timeout. Increase it if a node may have to rebuild a large state.
 startupSeconds: 300
 
-# Mounts the volumes without starting the server, for `strongroom recover` and `restore` (see README.md).
+# Mounts the volumes without starting the server, for `strongroom recover` (see README.md).
 maintenance: false
 
 upgrade:

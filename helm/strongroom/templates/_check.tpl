@@ -3,7 +3,7 @@ What values.schema.json can not say: how values have to fit one another, and the
 reasons at once.
 */}}
 {{- define "strongroom.check" -}}
-{{- $reasons := print (include "strongroom.sites.errors" .) "\n" (include "strongroom.seal.errors" .) | splitList "\n" | compact -}}
+{{- $reasons := print (include "strongroom.sites.errors" .) "\n" (include "strongroom.seal.errors" .) "\n" (include "strongroom.apply.errors" .) | splitList "\n" | compact -}}
 {{- $values := .Values -}}
 {{- $replicas := int .Values.replicas -}}
 {{- $name := include "strongroom.fullname" . -}}

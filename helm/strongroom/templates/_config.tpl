@@ -295,6 +295,9 @@ secret_file = "/etc/strongroom/config/secret"
 {{- with (.Values.bootstrap).minting }}
 minting = {{ toJson . }}
 {{- end }}
+{{- if (.Values.bootstrap).newCluster }}
+new_cluster = true
+{{- end }}
 {{- if include "strongroom.operators" . }}
 operators_file = "/etc/strongroom/config/operators"
 grant_file = "/etc/strongroom/config/grant"

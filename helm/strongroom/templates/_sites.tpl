@@ -82,6 +82,7 @@ replicas is {{ $replicas }}, but must be 1 for an arbiter, because a cluster has
 {{- $unsupported := dict
   "access" (or (.access).hosts (.access).reviewers ((.access).tokenReview).enabled)
   "api" (.api | default dict | values | compact)
+  "apply" (include "strongroom.apply.enabled" $)
   "audit.clientCertificateSecretName" (.audit).clientCertificateSecretName
   "aws" (.aws).enabled
   "backup" .backup

@@ -27,6 +27,10 @@ spec:
             matchLabels: {{- include "strongroom.selector" $ | nindent 14 }}
         - podSelector:
             matchLabels: {{- include "strongroom.test.labels" $ | nindent 14 }}
+        {{- if include "strongroom.apply.enabled" $ }}
+        - podSelector:
+            matchLabels: {{- include "strongroom.apply.labels" $ | nindent 14 }}
+        {{- end }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
