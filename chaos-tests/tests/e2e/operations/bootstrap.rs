@@ -1,6 +1,7 @@
 //! Tests auto-bootstrap: configured nodes form a cluster without an operator, and readmit a node
 //! that lost its data.
 
+mod lost_cluster;
 mod scale_down;
 
 use std::fmt::Write as _;
@@ -16,6 +17,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, Phase};
 
+use crate::e2e::support::audit::eventually;
 use crate::e2e::support::figure;
 
 /// The time allowed for empty nodes to form a cluster of three voters.
@@ -74,6 +76,25 @@ impl BootstrapFixture {
     async fn strongroom(&self, node: usize, arguments: &[&str]) -> Output {
         let config = &self.nodes[node].config;
         run(Command::new(binary()).args(arguments).env("STRONGROOM_CONFIG", config)).await
+    }
+
+    /// Waits until `health` fails with a message that contains `reason`, and returns the message.
+    async fn await_reason(&self, node: usize, reason: &str) -> String {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        loop {
+            let health = self.strongroom(node, &["health"]).await;
+            let text = output_text(&health);
+            if !health.status.success() && text.contains(reason) {
+                return text;
+            }
+            assert!(Instant::now() < deadline, "node {node} does not say {reason:?}: {text}");
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    fn edit_config(&self, node: usize, edit: impl FnOnce(String) -> String) {
+        let file = &self.nodes[node].config;
+        fs::write(file, edit(fs::read_to_string(file).expect("the file exists"))).expect("written");
     }
 
     fn client(&self, token: &str, ca: &str) -> Client {
@@ -282,6 +303,35 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     let renewed = fixture.strongroom(0, &["init", "--renew-grant", "--operator-key", &key]).await;
     assert!(renewed.status.success(), "{}", output_text(&renewed));
     await_three_voters(&client, WAIT_TIMEOUT).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replacement_with_another_secret_says_how_to_join() {
+    let mut fixture = BootstrapFixture::new("");
+    (0..3).for_each(|node| fixture.start(node));
+    let init = fixture.strongroom(0, &["init", "--operator-key", "-"]).await;
+    assert!(init.status.success(), "{}", output_text(&init));
+
+    fixture.wipe(2);
+    let new_secret = fixture.folder.path().join("new-secret");
+    fs::write(&new_secret, "another one that has thirty-two characters\n").unwrap();
+    fixture.edit_config(2, |text| text.replace("/secret'", "/new-secret'"));
+    fixture.start(2);
+    let reason =
+        fixture.await_reason(2, "this node's bootstrap secret differs from that of n1, n2").await;
+    assert!(reason.contains("copy a member's `secret_file`"), "{reason}");
+
+    fs::copy(fixture.folder.path().join("secret"), new_secret).unwrap();
+    eventually("n3 serves", async || {
+        let health = fixture.strongroom(2, &["health", "--serving"]).await;
+        assert!(
+            !health.status.success() || health.stdout == b"serving\n",
+            "{}",
+            output_text(&health)
+        );
+        health.status.success()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
