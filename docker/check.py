@@ -19,7 +19,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 COMPOSE = ROOT / "docker-compose.yml"
 SOFTHSM = ROOT / "docker-compose.softhsm.yml"
 # The pages that show `docker build`.
-BUILD_PAGES = [ROOT / "docs" / "operating" / "deploy.md", ROOT / "helm" / "strongroom" / "README.md"]
+BUILD_PAGES = [*(ROOT / "docs" / "operating").glob("deploy*.md"), ROOT / "helm" / "strongroom" / "README.md"]
 NODES = ["n1", "n2", "n3"]
 USER = "65532:65532"
 

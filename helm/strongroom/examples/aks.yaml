@@ -2,7 +2,7 @@
 #   strongroom operator grant --operator-key operator.pem --out admission
 #   kubectl -n kms create secret generic kms-admission --from-file=admission
 #   helm install strongroom ./helm/strongroom -n kms --values aks.yaml
-# Then follow the notes, and steps 6 to 10 of docs/operating/deploy.md, which create the recovery kit.
+# Then follow the notes, and create a recovery kit. docs/operating/deploy-kubernetes.md does all of this from these values.
 image:
   repository: myregistry.azurecr.io/strongroom
 
