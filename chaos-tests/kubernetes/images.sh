@@ -11,7 +11,7 @@ cd "$FOLDER/images"
 "$SCRIPTS/image.sh" pause.tar "$PAUSE_IMAGE" '["sleep", "infinity"]' sleep
 
 ln -s "$STRONGROOM_BIN" strongroom
-"$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 env rm sleep
+"$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 env rm sleep tar
 
 # Versions of curl differ in the options that they accept.
 curl_image=$(image_in tests/serves.yaml)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds one cluster from four releases, as docs/operating/deploy.md and their notes say, and loses each main site in
+# Builds one cluster from four releases, as their notes say, and loses each main site in
 # turn. Run it through with-cluster.sh. Each site has one name for its release, namespace, zone and working folder.
 . "$SCRIPTS/common.sh"
 PATH=$FOLDER/images:$PATH

@@ -52,6 +52,16 @@ fn a_running_release_moves_to_sealed_nodes() {
     run(&["start_vault", "install", "seal_the_release"]);
 }
 
+#[test]
+fn the_manual_installs_configures_and_restores_a_sealed_cluster() {
+    run_script("manual.sh", &["install", "configure", "change_a_file", "lose_everything", "restore"]);
+}
+
+#[test]
+fn the_manual_installs_and_restores_two_sites_and_an_arbiter() {
+    run_script("manual.sh", &["install_sites", "lose_everything", "restore_sites"]);
+}
+
 fn run(steps: &[&str]) {
     run_script("scenario.sh", steps);
 }
