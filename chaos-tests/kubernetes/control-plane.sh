@@ -18,7 +18,7 @@ certificate() {
 }
 certificate ca -subj /CN=ca
 certificate admin -subj /O=system:masters/CN=admin -CA ca.crt -CAkey ca.key \
-    -addext basicConstraints=CA:FALSE -addext "subjectAltName=IP:$CONTROL_PLANE"
+    -addext basicConstraints=CA:FALSE -addext "subjectAltName=IP:$CONTROL_PLANE,DNS:kubernetes.default.svc"
 cat >kubeconfig <<END
 apiVersion: v1
 kind: Config
