@@ -190,16 +190,19 @@ impl<'a> AuthorizationContext<'a> {
         Ok(!self.allowed_rights(scope, [right])?.is_empty())
     }
 
-    /// Returns those of `rights` that the caller has on `scope`.
+    /// Returns those of `rights` that the caller has on `scope`. For a key, policies see its primary
+    /// version.
     pub fn allowed_rights(
         &self,
         scope: &Scope,
         rights: impl IntoIterator<Item = Right>,
     ) -> Result<Vec<Right>, Error> {
         let resource = self.load_resource(scope)?;
+        let version = resource.key.as_ref().map_or(0, |key| key.primary.0);
+        let context = Context { version, ..self.policy_context() };
         let mut allowed = Vec::new();
         for right in rights {
-            if self.allows(&resource, right, self.policy_context())? {
+            if self.allows(&resource, right, context)? {
                 allowed.push(right);
             }
         }

@@ -53,6 +53,23 @@ fn explain_predicts_the_decision_for_random_policies() {
 }
 
 #[test]
+fn the_list_of_permissions_is_for_the_primary_version() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("default");
+    let user = root.create_token(&[User]).unwrap();
+    let request = requests::ShowPermissions { key: Some(key_name("k")) };
+    for (clause, is_allowed) in [("when", false), ("unless", true)] {
+        let text = format!(
+            r#"forbid(principal, action == Action::"encrypt", resource) {clause} {{ context.version == 1 }};"#
+        );
+        root.put_policy(on_key("k"), "no", &text).unwrap();
+        let listed = user.send(&request).unwrap().value.key;
+        assert_eq!(listed.iter().any(|action| action == "encrypt"), is_allowed, "{text}");
+        user.encrypt("k").assert_code(if is_allowed { "ok" } else { "forbidden" });
+    }
+}
+
+#[test]
 fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
     let node = TestNode::start();
     let ([ann, _], root) = (users(&node), node.root().namespace_with_key("default"));
