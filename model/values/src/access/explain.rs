@@ -79,7 +79,8 @@ pub struct Explanation {
     /// The request attributes that an access policy reads, but that you did not supply in
     /// `context`. Supplying them may change the decision.
     pub missing_context: Vec<String>,
-    /// A reason for denial other than a policy, such as a frozen namespace.
+    /// A reason for denial other than a policy, such as a frozen namespace, or a restriction of
+    /// the access that is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

@@ -306,6 +306,11 @@ fn explain(
         (forbids.is_empty() && !call.accepts_grants_from(&Scope::Cluster))
             .then_some("the key is policy_only")
     };
+    let is_only_requester = !verdict.is_allowed
+        && has_source(&[AccessSource::Profile])
+        && !has_source(&[AccessSource::Grant]);
+    let restriction = (is_only_requester && call.right == Right::RevokeIssued)
+        .then_some("the principal may revoke only the certificates that they requested");
     let grants = permits.iter().filter(|reason| reason.source == Some(AccessSource::Grant.into()));
     let grants = grants.map(|reason| reason.id.clone()).collect();
     // The response lists the attributes that policies read but the caller did not supply. Leave out
@@ -320,7 +325,7 @@ fn explain(
         forbids,
         grants,
         missing_context: verdict.mentions.without(known).names().map(str::to_owned).collect(),
-        note: note.map(str::to_owned),
+        note: note.or(restriction).map(str::to_owned),
     })
 }
 

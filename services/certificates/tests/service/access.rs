@@ -112,6 +112,14 @@ fn who_can_and_explain_agree_with_issuing() {
         ["allow web", "allow web/b", "deny "]
     );
     sign_one(&root).assert_code("forbidden");
+    for (caller, is_restricted) in [(&requester, true), (&root, false)] {
+        let asked = json!({"action": "revoke_issued", "principal": caller.principal});
+        let request =
+            requests::Explain { place: on_key(), asked: serde_json::from_value(asked).unwrap() };
+        let explanation = root.send(&request).unwrap().value;
+        assert_eq!(explanation.decision, "allow");
+        assert_eq!(explanation.note.is_some(), is_restricted);
+    }
 
     let text = format!(r#"forbid(principal == Token::"{}", action, resource);"#, requester.id());
     root.put_policy(on_key(), "no", &text).unwrap();
