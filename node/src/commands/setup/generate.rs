@@ -193,7 +193,9 @@ fn bootstrap_files(
     let Operators { threshold, names, public_keys } = &description.operators;
     let out = folder.secret("bootstrap");
     let is_new = !out.join("grant").exists();
-    if is_new && folder.recipients().exists() {
+    // A folder that was prepared for a restore has a kit, but no public backup key yet.
+    let has_kit = !folder::list(&folder.secret("kit"))?.is_empty();
+    if is_new && (has_kit || folder.recipients().exists()) {
         let reason = "it belongs to an existing cluster, and has no bootstrap secret: use --join or \
                       --restore, or another folder for a new cluster";
         return Err(in_file(&folder.0, reason));

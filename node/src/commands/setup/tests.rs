@@ -149,6 +149,8 @@ fn a_restore_needs_the_old_backup_key_and_cannot_bootstrap() {
     assert!(workstation.generate(&["--restore"]).unwrap_err().contains("backup key is missing"));
     let key = crypto::backup::Identities::generate();
     folder::create(&workstation.path("out/secrets/backup.key"), key.to_file().as_bytes()).unwrap();
+    folder::create(&workstation.path("out/secrets/kit/share"), b"share").unwrap();
+    assert!(workstation.generate(&[]).unwrap_err().contains("belongs to an existing cluster"));
     workstation.generate(&["--restore"]).unwrap();
     for host in ["a1", "b1", "c1"] {
         assert!(workstation.config(host).bootstrap.is_none(), "{host}");
