@@ -184,7 +184,12 @@ pub(super) fn values(
         // mode keeps them from forming an empty cluster.
         Start::Restore => {
             values.0.remove("bootstrap");
-            values.set_default("maintenance", values.get("backup.s3").is_none());
+            // The Job cannot log in before the restore, so `helm install` would fail.
+            values.0.remove("apply");
+            if values.get("backup.s3").is_none() {
+                values.0.insert("maintenance".into(), true.into());
+            }
+            values.set_default("maintenance", false);
         }
         Start::Join if release.hosts.is_empty() => {
             return Err(CliError::local(format_args!(

@@ -180,6 +180,18 @@ fn releases_get_values_in_which_text_stays_text() {
 }
 
 #[test]
+fn a_release_to_restore_runs_no_job_and_forms_no_cluster_on_a_volume() {
+    let (common, _) = RELEASES.split_once("backup.s3").unwrap();
+    let values = "backup.volume.claimName = 'b'\nmaintenance = false\napply.configMapName = 'c'";
+    let workstation = Workstation::new(format!("{common}{values}"));
+    workstation.generate(&[]).unwrap();
+    workstation.generate(&["--restore"]).unwrap();
+    let east = workstation.json("out/east/values.yaml");
+    assert_eq!(east["maintenance"], true);
+    assert_eq!(east.get("apply"), None);
+}
+
+#[test]
 fn mistakes_are_reported_with_their_line_and_write_nothing() {
     #[rustfmt::skip]
     let cases = [
