@@ -98,6 +98,14 @@ pub(super) fn replace(file: &Path, bytes: &[u8]) -> Result<(), CliError> {
     written.and_then(|_| sync_parent(file)).map_err(|error| in_file(file, error))
 }
 
+/// Deletes a file that holds nothing irreplaceable, if it exists.
+pub(super) fn remove(file: &Path) -> Result<(), CliError> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(in_file(file, error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CliError> {
     fs::rename(from, to).and_then(|()| sync_parent(to)).map_err(|error| in_file(to, error))
 }

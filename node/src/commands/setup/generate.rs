@@ -81,11 +81,14 @@ impl Generate {
             for file in render(target, &bootstrap)? {
                 folder::replace(&path.join(file.name), &file.bytes)?;
             }
-            lines.push(format!(
-                "{}: {}",
-                path.display(),
-                next_step(target, self.start(&layout, target))
-            ));
+            let start = self.start(&layout, target);
+            if start != Start::Bootstrap {
+                // Copies from an earlier run must not travel to a host that joins.
+                for name in BOOTSTRAP_FILES {
+                    folder::remove(&path.join(name))?;
+                }
+            }
+            lines.push(format!("{}: {}", path.display(), next_step(target, start)));
         }
         cli::print(&lines.join("\n"))
     }

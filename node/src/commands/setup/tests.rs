@@ -139,6 +139,7 @@ fn generating_again_keeps_every_secret() {
     workstation.generate(&["--join", "a1"]).unwrap();
     let replacement = workstation.config("a1");
     assert!(replacement.join.is_some() && replacement.bootstrap.is_none());
+    assert_eq!(names(&workstation.path("out/a1")), "credentials install.sh node.toml");
     assert_eq!(replacement.backup.unwrap().recipients, recipients);
     assert!(workstation.config("b1").bootstrap.is_some() && !secrets.exists());
 }
