@@ -239,6 +239,7 @@ fn writable_directories(
     description: &Description,
     target: &Target<'_>,
 ) -> Result<String, CliError> {
+    let data_dir = target.settings.text("node.data_dir").unwrap_or_default();
     let mut directories = BTreeSet::new();
     for key in
         ["node.data_dir", "backup.folder", "audit.dir", "audit.files", "hsm.path", "log.file"]
@@ -251,13 +252,24 @@ fn writable_directories(
         let is_plain = |c: char| c.is_alphanumeric() || "/-_.+".contains(c);
         let is_usable =
             |path: &&str| path.starts_with('/') && path.len() > 1 && path.chars().all(is_plain);
-        let Some(directory) = directory.filter(is_usable) else {
+        let error = |rule: &str| {
             let own = format!("{}.config.{key}", target.key);
             let place =
                 if description.offsets(&own).len() == 5 { own } else { format!("config.{key}") };
-            let rule = "must be an absolute path below `/`, of letters, digits and `/-_.+`";
-            return Err(description.error(&place, format_args!("{key} {rule}")));
+            description.error(&place, format_args!("{key} {rule}"))
         };
+        let Some(directory) = directory.filter(is_usable) else {
+            return Err(error(
+                "must be an absolute path below `/`, of letters, digits and `/-_.+`",
+            ));
+        };
+        // `install.sh` creates the directory, and a new node accepts only those of tokens in its own.
+        let inner = Path::new(directory).strip_prefix(data_dir).ok().and_then(Path::to_str);
+        if inner.is_some_and(|inner| !inner.is_empty() && !inner.starts_with("token")) {
+            return Err(error(
+                "must not be in a subdirectory of node.data_dir, which starts empty",
+            ));
+        }
         directories.insert(directory);
     }
     Ok(directories.into_iter().collect::<Vec<_>>().join(" "))

@@ -213,6 +213,7 @@ fn mistakes_are_reported_with_their_line_and_write_nothing() {
         (HOSTS, "[config.hsm]", "[config.node]\nname = \"x\"\n[config.hsm]", "11: node.name must not be set"),
         (HOSTS, "[config.backup]", "[config.log]", "3: a1 must have a bucket or a folder"),
         (HOSTS, "backups/kms", "$(reboot) %h", "13: backup.folder must be an absolute path"),
+        (HOSTS, "backups/kms", "lib/strongroom/backups", "13: backup.folder must not be in a subdirectory"),
         (HOSTS, "[config.hsm]", "[kit]\nshares = 2\nthreshold = 3\n[config.hsm]", "10: `threshold` must be"),
         (HOSTS, "[config.hsm]", "[audit_sink]\nkind = \"syslog\"\nhost = \"x\"\n[config.hsm]", "10: [audit_sink]: unknown field `host`"),
         (RELEASES, "replicas = 2", "replicas = 3", "2: `hosts` must have an address for each"),
