@@ -91,6 +91,9 @@ async fn finish_can_be_repeated_after_a_failure_at_each_step() {
     desk.fail(&format!("{} whoami", cli("bootstrap")), "revoked").await;
     assert_eq!(contents(&desk.path("out/secrets/kit")).into_values().collect::<Vec<_>>(), shares);
 
+    // The guide leaves the administrator's token in the shell, which cannot admit nodes.
+    desk.succeed(&format!("export STRONGROOM_TOKEN=$(cat out/secrets/admin.token); {ADMIT}")).await;
+
     // A finished setup changes nothing, whether or not its secrets are still there.
     let tokens =
         desk.query("operator", "token list").await["tokens"].as_array().expect("a list").len();

@@ -85,17 +85,23 @@ impl Connection {
 
         let saved = |name: &str| Some(folder.token(name)).filter(|file| file.exists()).map(Some);
         let token_files = [saved("bootstrap"), Some(options.token_file.clone()), saved("operator")];
+        let mut forbidden = None;
         for token_file in token_files.into_iter().flatten() {
             let options = GlobalOptions { token_file, ..options.clone() };
             let client = options.client()?;
             match client.cluster().await {
                 Err(error) if error.code() == Some(Code::Unauthenticated) => {}
+                // The caller's usual credential may be for another duty.
+                Err(error) if error.code() == Some(Code::Forbidden) => forbidden = Some(error),
                 status => {
                     let status = status?;
                     check_identity(&status, layout, folder)?;
                     return Ok(Self { options, client, status });
                 }
             }
+        }
+        if let Some(error) = forbidden {
+            return Err(error.into());
         }
         Err(CliError::Rejected(
             "the cluster accepts no credential that is at hand: pass the output of `init` or `restore` to \
