@@ -54,7 +54,10 @@ fn a_running_release_moves_to_sealed_nodes() {
 
 #[test]
 fn the_manual_installs_configures_and_restores_a_sealed_cluster() {
-    run_script("manual.sh", &["install", "configure", "change_a_file", "lose_everything", "restore"]);
+    run_script(
+        "manual.sh",
+        &["install", "configure", "change_a_file", "lose_everything", "restore"],
+    );
 }
 
 #[test]

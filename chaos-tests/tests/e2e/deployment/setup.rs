@@ -91,6 +91,10 @@ async fn finish_can_be_repeated_after_a_failure_at_each_step() {
     desk.fail(&format!("{} whoami", cli("bootstrap")), "revoked").await;
     assert_eq!(contents(&desk.path("out/secrets/kit")).into_values().collect::<Vec<_>>(), shares);
 
+    let admin = cli("admin");
+    desk.succeed(&format!("{admin} namespace create shop; {admin} key create k --namespace shop"))
+        .await;
+
     // The guide leaves the administrator's token in the shell, which cannot admit nodes.
     desk.succeed(&format!("export STRONGROOM_TOKEN=$(cat out/secrets/admin.token); {ADMIT}")).await;
 

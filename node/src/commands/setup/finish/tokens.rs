@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use cli::{CliError, GlobalOptions};
-use client::Client;
+use client::{Client, Place};
 use model_types::TokenRole;
-use wire::{Code, CreateToken, Span};
+use wire::{Caller, Code, CreateBinding, CreateToken, Span};
 
 use crate::commands::setup::connection::Connection;
 use crate::commands::setup::folder::{self, Folder, in_file};
@@ -49,6 +49,7 @@ pub(super) async fn replace_bootstrap_token(
             create(&connection.client, name, roles, &file).await?;
         }
         test(&own.client()?, roles, &file).await?;
+        extend_to_all_namespaces(&connection.client, &own.client()?, roles).await?;
         if roles.contains(&TokenRole::Operator) {
             options = own;
         }
@@ -90,6 +91,23 @@ async fn create(
     Ok(())
 }
 
+/// A new token has `officer` and `user` only in the namespace `default`, and could never give them to
+/// itself in another.
+async fn extend_to_all_namespaces(
+    bootstrap: &Client,
+    token: &Client,
+    roles: &[TokenRole],
+) -> Result<(), CliError> {
+    let Caller { principal, bindings, .. } = token.whoami().await?;
+    for role in roles {
+        if !bindings.iter().any(|binding| binding.role == *role && binding.scope == "cluster") {
+            let binding = CreateBinding { subject: principal.clone(), role: *role };
+            bootstrap.create_binding(&Place::Cluster, &binding).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Checks that the token in the file has its roles, and that no policy keeps it from managing tokens.
 async fn test(client: &Client, roles: &[TokenRole], file: &Path) -> Result<(), CliError> {
     let unusable = |reason: String| {
@@ -106,7 +124,8 @@ async fn test(client: &Client, roles: &[TokenRole], file: &Path) -> Result<(), C
     {
         return Err(unusable(format!("the token lacks the role {role}")));
     }
-    if caller.expires_at.is_none() && caller.bindings.len() >= TokenRole::ALL.len() {
+    let has_role = |role: &TokenRole| caller.bindings.iter().any(|binding| binding.role == *role);
+    if caller.expires_at.is_none() && TokenRole::ALL.iter().all(has_role) {
         return Err(unusable("the token has every role".into()));
     }
     if roles.iter().any(|role| matches!(role, TokenRole::Admin | TokenRole::Operator)) {
