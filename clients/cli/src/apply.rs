@@ -1,7 +1,7 @@
 //! The commands `apply` and `export-config`, which keep a cluster's configuration in files.
 //!
 //! `apply` keeps no state. It loads the files (`configuration`), reads the cluster (`read`), compares the two
-//! (`plan`), and sends the changes through the public API (`execute`).
+//! (`plan`), has the cluster validate the changes (`dry_run`), and sends them through the public API (`execute`).
 
 // Most rules concern a few of the twelve kinds of object, and `Kind::schema` is the one exhaustive table.
 #![expect(clippy::wildcard_enum_match_arm, reason = "the other kinds need no special rule")]
@@ -10,6 +10,7 @@ mod cedar;
 mod configuration;
 mod declaration;
 mod document;
+mod dry_run;
 mod execute;
 mod export;
 mod fields;
@@ -91,7 +92,7 @@ impl Apply {
             }
         })?;
         if !self.check {
-            let rejections = execute::dry_run(&client, &state, &caller, &plan.steps).await?;
+            let rejections = dry_run::run(&client, &state, &caller, &plan.steps).await?;
             if !rejections.invalid.is_empty() {
                 return Err(CliError::Local(summary(&rejections.invalid)));
             }

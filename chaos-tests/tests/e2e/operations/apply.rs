@@ -81,6 +81,21 @@ async fn an_export_gives_an_empty_cluster_the_same_configuration() {
     let options = ClusterOptions { minting: Minting::Within, ..ClusterOptions::default() };
     let first = ShellFixture::with_cluster(DevCluster::start(&options).await);
     write_every_kind(&first);
+    first
+        .write("new.toml", "namespace = [{name = 'new'}]\nkey = [{namespace = 'new', name = 'k'}]");
+    first.write(
+        "own.toml",
+        "machine = [{name = 'm'}]\nbinding = [{subject = 'machine:m', role = 'user'}]",
+    );
+    first.admin("strongroom token create ann --role admin,officer -o name > ann", 0).await;
+    for file in ["new.toml", "own.toml"] {
+        let printed =
+            first.admin(&format!("strongroom --token-file ann apply -f {file} --yes"), 2).await;
+        assert!(
+            printed.contains("nothing was changed") && printed.contains(&format!("{file}:2")),
+            "{printed}"
+        );
+    }
     assert!(!first.admin("strongroom apply -f config --yes", 0).await.contains("hunter2"));
     assert_settled(&first, "-f config --prune").await;
     let listed = first.admin("strongroom export-config --out export", 0).await;
