@@ -15,6 +15,8 @@ use crate::e2e::support::shell::{ShellFixture, blocks};
 use crate::e2e::support::{figure, size};
 
 const PAGE: &str = include_str!("../../../../docs/operating/apply.md");
+const NO_ETL: &str =
+    r#"forbid(principal == Service::"machine/etl", action in Action::"any_sign", resource);"#;
 const EVERY_KIND: &str = include_str!("apply/every-kind.toml");
 
 /// The audit records of requests that changed the cluster, or tried to.
@@ -189,8 +191,31 @@ async fn updates_keep_omitted_fields_and_emergency_measures() {
         before
     );
 
+    // A machine's binding outside its namespace is pruned, unless the machine belongs to an access key.
+    let elsewhere = "for principal in $(strongroom machine list --namespace shop -o json | grep -o 'machine:[0-9a-f]*'); do
+        strongroom binding create $principal --role auditor --namespace default; done";
+    fixture.admin(elsewhere, 0).await;
+    fixture.write("default.toml", "binding = []\n[[namespace]]\nname = 'default'");
+    let planned = fixture.admin("strongroom apply -f default.toml --prune --plan", 0).await;
+    assert!(
+        planned.contains("delete binding auditor for machine:shop/etl in default"),
+        "{planned}"
+    );
+    assert_eq!(planned.matches("delete binding auditor").count(), 1, "{planned}");
+
+    let revoke = "strongroom machine revoke etl --namespace shop";
+    fixture.admin(revoke, 0).await;
+    fixture.write("etl.toml", format!("[[machine]]\nnamespace = 'shop'\nname = 'etl'\n[[policy]]\nnamespace = 'shop'\nkey = 'ca-web'\nid = 'no-etl'\ntext = '{NO_ETL}'"));
+    assert!(
+        fixture
+            .admin("strongroom apply -f etl.toml --yes", 0)
+            .await
+            .contains("update policy no-etl")
+    );
+
+    fixture.admin("strongroom token create ann --role officer -o name > officer", 0).await;
     fixture.write("gone.toml", "[[key]]\nname = 'gone'");
-    let destroy = "strongroom apply -f gone.toml --yes; strongroom key destroy gone --yes; strongroom key release-name gone";
+    let destroy = "strongroom --token-file officer apply -f gone.toml --yes; strongroom key destroy gone --yes; strongroom key release-name gone";
     fixture.admin(destroy, 0).await;
     assert!(
         fixture.admin("strongroom apply -f gone.toml --yes", 1).await.contains("gone.toml:1: ")

@@ -30,9 +30,6 @@ const INVALID: [Code; 5] = [
     Code::UnsupportedForKey,
     Code::TooLarge,
 ];
-/// The settings that decide whether a key can be created or changed.
-const KEY_SETTINGS: [&str; 4] =
-    ["draft_algorithms", "min_rotation_period", "plaintext_export", "development"];
 
 /// The steps that a dry run rejected. Each message starts with the file and line.
 #[derive(Debug, Default)]
@@ -59,7 +56,7 @@ struct Context<'a> {
     caller: &'a Caller,
     new_namespaces: BTreeSet<&'a str>,
     new_issuers: BTreeSet<&'a str>,
-    changes_key_settings: bool,
+    changed_settings: BTreeSet<&'a str>,
 }
 
 pub(super) async fn run(
@@ -73,16 +70,15 @@ pub(super) async fn run(
             steps.iter().filter(|step| step.action == StepAction::Create && step.id.kind() == kind);
         new.map(|step| step.id.name.as_str()).collect()
     };
-    let changes_key_settings = steps.iter().any(|step| {
-        step.id.kind() == Kind::Settings
-            && KEY_SETTINGS.iter().any(|path| step.change(path).is_some())
-    });
+    let settings = steps.iter().filter(|step| step.id.kind() == Kind::Settings);
+    let changed_settings =
+        settings.flat_map(|step| &step.changes).map(|change| change.path.as_str()).collect();
     let context = Context {
         state,
         caller,
         new_namespaces: created(Kind::Namespace),
         new_issuers: created(Kind::Issuer),
-        changes_key_settings,
+        changed_settings,
     };
     let progress = count_progress("checking", steps.len());
     let trials = steps.iter().filter_map(|step| Some((step, context.trial(step)?)));
@@ -115,6 +111,7 @@ pub(super) async fn run(
             let counts = matches!(substitute, Substitute::None | Substitute::Caller);
             rejections.denied.extend(counts.then(|| describe(step, &problem)));
         } else if INVALID.contains(&problem.code)
+            || (problem.code == Code::NotFound && substitute != Substitute::Namespace)
             // The plan has checked the quotas, and may raise them.
             || (substitute == Substitute::None && problem.code != Code::QuotaExceeded)
         {
@@ -138,6 +135,11 @@ impl Context<'_> {
         let needs_new_issuer = self.new_issuers.iter().any(|issuer| {
             step.changes.iter().any(|change| plan::names_issuer(&change.new, issuer))
         });
+        let mut settings = step
+            .changes
+            .iter()
+            .filter_map(|change| plan::governing_setting(&change.path, &change.new));
+        let needs_new_setting = settings.any(|setting| self.changed_settings.contains(setting));
         let mut body = body(step, stored);
         state.directory.resolve(&step.id.collection, &mut body);
         let mut trial = step.clone();
@@ -152,8 +154,7 @@ impl Context<'_> {
                 return None;
             }
             Kind::Key
-                if self.changes_key_settings
-                    || (step.action == StepAction::Update && stored.is_none()) =>
+                if needs_new_setting || (step.action == StepAction::Update && stored.is_none()) =>
             {
                 return None;
             }

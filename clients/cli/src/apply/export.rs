@@ -9,6 +9,7 @@ use wire::{Span, Time};
 use super::declaration::AWS_POLICY_PREFIX;
 use super::fields::{self, Fields};
 use super::kind::{Collection, Kind, ObjectId, includes};
+use super::plan::is_unfinished;
 use super::references;
 use super::state::{ClusterState, StoredObject};
 
@@ -90,6 +91,13 @@ fn reason_to_skip(
         Kind::Key if matches!(stored.text("state"), "destroyed" | "destruction_scheduled") => {
             Some("it is destroyed, or scheduled for destruction")
         }
+        Kind::Key if is_unfinished(stored) => Some("`apply` has not finished creating it"),
+        Kind::Key
+            if stored.text("state") == "pre_active"
+                && !stored.fields.contains_key("activate_at") =>
+        {
+            Some("it waits to be activated by hand")
+        }
         Kind::Key if matches!(stored.text("purpose"), "opaque" | "public_only") => {
             Some("it consists of data that a client has stored")
         }
@@ -111,7 +119,7 @@ fn reason_to_skip(
             Some("its subject exists only in this cluster")
         }
         Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => {
-            Some("it is part of an AWS key policy")
+            Some("it is part of an AWS key policy, without which the key may allow more")
         }
         Kind::Policy if stored.response["is_unreadable"] == true => {
             Some("this release cannot read it")
@@ -167,6 +175,12 @@ fn entry(state: &ClusterState, id: &ObjectId, stored: &StoredObject, now: Time) 
         Kind::Settings => settings(&mut entry),
         Kind::Key => key(&mut entry, stored, now),
         Kind::Sink => sink(&mut entry, id),
+        Kind::Issuer if stored.fields.contains_key("options.client_secret") => {
+            entry.fields.remove("options.client_secret");
+            entry.omissions.push(
+                "`options.client_secret`, which belongs in `options.client_secret_file`".into(),
+            );
+        }
         Kind::Namespace if stored.text("state") == "frozen" => {
             entry.omissions.push("it is frozen".into())
         }

@@ -13,13 +13,14 @@ use serde_json::Value;
 use wire::{Caller, Time};
 
 pub(super) use self::diff::differences;
+pub(super) use self::keys::{governing_setting, is_unfinished};
 pub(super) use self::prune::names_issuer;
 use super::configuration::Configuration;
 use super::declaration::{Declaration, binding_name};
 use super::fields::{self, Fields};
-use super::kind::{Kind, ObjectId, includes};
+use super::kind::{Collection, Kind, ObjectId, includes};
 use super::state::{ClusterState, StoredObject};
-use super::validate;
+use super::validate::{self, FieldError};
 
 #[derive(Default)]
 pub(super) struct Plan<'a> {
@@ -146,8 +147,7 @@ fn plan_object<'a>(
             Step::new(id, StepAction::Update, changes, Some(declaration))
         }
         None => {
-            let invalid =
-                |error: validate::FieldError| declaration.problem(&error.path, error.message);
+            let invalid = |error: FieldError| declaration.problem(&error.path, error.message);
             validate::check_required(kind, wanted).map_err(invalid)?;
             let given = wanted.iter().filter(|(_, value)| !value.is_null());
             let changes = given.map(|(path, value)| Change {
@@ -164,6 +164,7 @@ fn plan_object<'a>(
             secret.as_ref().map_err(|reason| declaration.problem(path, reason))?;
         }
         keys::check_new(input, &step)
+            .and_then(|()| keys::check_settings(input, &step))
             .map_err(|error| declaration.problem(&error.path, error.message))?;
         plan.steps.push(step);
     } else if !declaration.secrets.is_empty() {
@@ -204,7 +205,16 @@ fn update(
         return Err(declaration.problem(path, message));
     }
     let checked = match kind {
-        Kind::Key => keys::check_update(stored, &mut changes, input.now),
+        Kind::Key => keys::check_update(stored, wanted, &mut changes, input.now),
+        // Storing an issuer ends its suspension.
+        Kind::Issuer
+            if !changes.is_empty()
+                && input.state.suspended_issuers.contains(&declaration.id.name) =>
+        {
+            Err(FieldError::entry(
+                "a restore has suspended it, and a change would end that: run `credential resume` first",
+            ))
+        }
         Kind::Policy => policies::check_update(&changes),
         Kind::Settings
         | Kind::Namespace
@@ -227,7 +237,13 @@ fn check_dependencies(input: PlanInput<'_>, declaration: &Declaration) -> Result
             || is_declared(id)
             || id.owning_ca().is_some_and(|ca| is_declared(&ca))
     };
-    match declaration.dependencies().into_iter().find(|id| !exists(id)) {
+    // A dry run checks the issuers of a binding, but cannot check those of a new CA's profile.
+    let issuers = Collection::new(Kind::Issuer, None);
+    let requesters = fields::strings(fields::get(&declaration.fields, "requesters"));
+    let named =
+        requesters.filter_map(prune::issuer_of).filter(|_| !input.state.hidden.contains(&issuers));
+    let named = named.map(|name| issuers.clone().object(name));
+    match declaration.dependencies().into_iter().chain(named).find(|id| !exists(id)) {
         Some(missing) => Err(declaration
             .problem("", format_args!("{missing} is neither in the cluster nor in the files"))),
         None => Ok(()),

@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Client, Request};
 use futures_util::{StreamExt, stream};
+use model_types::MachineId;
 use serde_json::Value;
 use wire::{Code, PAGE_SIZE_MAX};
 
 use super::configuration::Configuration;
 use super::fields;
 use super::kind::{Collection, Kind, ObjectId};
+use super::plan::differences;
+use super::references;
 use super::state::ClusterState;
 use crate::CliError;
 use crate::display::progress::count_progress;
@@ -53,24 +56,24 @@ pub(super) async fn for_plan(
     prune: bool,
 ) -> Result<ClusterState, CliError> {
     let mut state = ClusterState::default();
-    read_all(client, &mut state, [Collection::new(Kind::Namespace, None)].into()).await?;
+    let namespaces = Collection::new(Kind::Namespace, None);
+    // An officer or operator may not list namespaces, and needs to only if the files declare one.
+    if configuration.claims.contains(&namespaces) {
+        read_all(client, &mut state, [namespaces].into()).await?;
+    } else {
+        read_permitted(client, &mut state, [namespaces].into()).await?;
+    }
     let mut objects = configuration.mentioned();
     let cas = objects.iter().filter(|id| id.kind() == Kind::Ca);
     objects.extend(cas.map(ObjectId::ca_key).collect::<Vec<_>>());
     let mut collections: BTreeSet<_> = objects.iter().map(|id| id.collection.clone()).collect();
-    let claimed = if prune { configuration.claimed_collections() } else { BTreeSet::new() };
-    let holders =
-        claimed.iter().filter(|claim| matches!(claim.kind, Kind::Machine | Kind::Binding));
-    let holder_namespaces: BTreeSet<_> = holders.map(|claim| claim.home().to_owned()).collect();
-    collections
-        .extend(holder_namespaces.iter().map(|name| Collection::new(Kind::Machine, Some(name))));
-    collections.extend(claimed);
+    if prune {
+        collections.append(&mut configuration.claimed_collections());
+    }
     let is_new = |name: &str| {
         state.namespace(name).is_none()
             && configuration.declarations.contains_key(&ObjectId::namespace(name))
     };
-    let holder_namespaces: Vec<_> =
-        holder_namespaces.into_iter().filter(|name| !is_new(name)).collect();
     collections.retain(|collection| {
         collection.kind != Kind::Namespace && !collection.namespace.as_deref().is_some_and(is_new)
     });
@@ -95,20 +98,91 @@ pub(super) async fn for_plan(
     });
     read_all(client, &mut state, attached).await?;
 
-    let further = &policies_on_changed_labels(configuration, &state, prune) - &collections;
-    state.has_hidden_policies = !read_permitted(client, &mut state, further).await?.is_empty();
-    for namespace in holder_namespaces {
+    let mut further = policies_on_changed_labels(configuration, &state, prune);
+    let has_profiles = objects.iter().any(|id| id.kind() == Kind::Profile);
+    further.extend(has_profiles.then(|| Collection::new(Kind::Issuer, None)));
+    let homes = look_up_machines(client, &mut state).await?;
+    let prunes_access = prune
+        && configuration
+            .claims
+            .iter()
+            .any(|claim| matches!(claim.kind, Kind::Machine | Kind::Binding));
+    further.extend(
+        homes
+            .iter()
+            .filter(|_| prunes_access)
+            .map(|name| Collection::new(Kind::Machine, Some(name))),
+    );
+    read_permitted(client, &mut state, &further - &collections).await?;
+    state.refresh_names();
+    if prunes_access {
+        read_credential_holders(client, &mut state).await?;
+    }
+    let changes_issuer = configuration.declarations.iter().any(|(id, declared)| {
+        let stored = state.objects.get(id).filter(|_| id.kind() == Kind::Issuer);
+        stored.is_some_and(|stored| {
+            !differences(Kind::Issuer, &declared.fields, &stored.fields).is_empty()
+        })
+    });
+    if changes_issuer {
+        let suspended = list(client, "/v1/credentials/suspended", "credentials").await?;
+        let issuers = suspended
+            .iter()
+            .filter_map(|credential| credential["id"].as_str()?.strip_prefix("issuer:"));
+        state.suspended_issuers = issuers.map(str::to_owned).collect();
+    }
+    Ok(state)
+}
+
+/// Looks up the machines that stored bindings and policies have only by id. Notes those that are revoked, and returns
+/// the namespaces of the others.
+async fn look_up_machines(
+    client: &Client,
+    state: &mut ClusterState,
+) -> Result<BTreeSet<String>, CliError> {
+    let rules =
+        state.objects.iter().filter(|(id, _)| matches!(id.kind(), Kind::Binding | Kind::Policy));
+    let ids = rules.flat_map(|(id, stored)| references::unnamed(id.kind(), &stored.fields));
+    let ids: BTreeSet<_> = ids.filter(|id| MachineId::parse(id).is_some()).collect();
+    let principals: Vec<_> = ids.iter().map(|id| format!("machine:{id}")).collect();
+    let mut namespaces = BTreeSet::new();
+    for page in principals.chunks(PAGE_SIZE_MAX as usize) {
+        let mut found = client.principal_names(page.to_vec()).await?;
+        for revoked in &found.removed {
+            found.namespaces.remove(revoked);
+            state.directory.insert_revoked(revoked.trim_start_matches("machine:"));
+        }
+        namespaces.extend(found.namespaces.into_values());
+    }
+    Ok(namespaces)
+}
+
+/// Finds out which of the known machines have an access key or a client certificate. If the caller may not know, all count.
+async fn read_credential_holders(
+    client: &Client,
+    state: &mut ClusterState,
+) -> Result<(), CliError> {
+    let machines = state.objects.keys().filter(|id| id.kind() == Kind::Machine);
+    let collections: BTreeSet<_> = machines.map(|id| id.collection.clone()).collect();
+    for machines in collections {
         for (route, member) in
             [("access-keys", "access_keys"), ("client-certificates", "client_certificates")]
         {
-            let credentials =
-                list(client, &format!("/v1/namespaces/{namespace}/{route}"), member).await?;
-            let principals =
-                credentials.iter().filter_map(|credential| credential["principal"].as_str());
+            let holders =
+                match list(client, &format!("/v1/namespaces/{}/{route}", machines.home()), member)
+                    .await
+                {
+                    Err(error) if error.code() == Some(Code::Forbidden) => state
+                        .in_collection(&machines)
+                        .map(|(_, machine)| machine.response.clone())
+                        .collect(),
+                    credentials => credentials?,
+                };
+            let principals = holders.iter().filter_map(|holder| holder["principal"].as_str());
             state.credential_holders.extend(principals.map(str::to_owned));
         }
     }
-    Ok(state)
+    Ok(())
 }
 
 /// The mentioned keys of each namespace that has so many other keys that listing it would be slower.
@@ -179,7 +253,9 @@ async fn read_permitted(
     while let Some((collection, responses)) = reads.next().await {
         match responses {
             Ok(responses) => {
-                responses.into_iter().for_each(|response| state.insert(&collection, response))
+                for response in responses {
+                    state.insert(&collection, response);
+                }
             }
             Err(error) if error.code() == Some(Code::Forbidden) => {
                 denials.push((collection, error))
@@ -188,6 +264,7 @@ async fn read_permitted(
         }
         progress.inc(1);
     }
+    state.hidden.extend(denials.iter().map(|(collection, _)| collection.clone()));
     Ok(denials)
 }
 

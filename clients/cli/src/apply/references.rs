@@ -12,8 +12,7 @@ use super::cedar;
 use super::fields::Fields;
 use super::kind::{Collection, Kind, ObjectId};
 
-/// Starts a reference in a stored policy that is not an id. Such a reference matches nothing, so it must differ from
-/// every name.
+/// Starts a stored reference that matches nothing: text that is not an id, or the id of a revoked machine.
 const UNRESOLVED: char = '?';
 
 /// Called with [`Kind::Machine`] or [`Kind::Key`], and the text of a reference. Returns its replacement, if any.
@@ -30,6 +29,11 @@ impl Directory {
     pub(super) fn insert(&mut self, object: &ObjectId, id: &str) {
         self.ids.insert(object.clone(), id.to_owned());
         self.names.insert(id.to_owned(), qualified_name(object));
+    }
+
+    /// Notes that no machine has this id any more.
+    pub(super) fn insert_revoked(&mut self, id: &str) {
+        self.names.insert(id.to_owned(), format!("{UNRESOLVED}{id}"));
     }
 
     /// Replaces the known ids in the fields of a stored object by names.
@@ -82,10 +86,10 @@ pub(super) fn unnamed(kind: Kind, fields: &Fields) -> Vec<String> {
     texts.filter(|text| is_unnamed(text)).collect()
 }
 
-/// Whether the Cedar string literal `token` has a reference that the directory could not name.
-pub(super) fn is_unnamed_literal(token: &str) -> bool {
+/// Whether the Cedar string literal `token` is a reference that matches nothing.
+pub(super) fn is_unresolved_literal(token: &str) -> bool {
     let text = token.trim_matches('"');
-    token.starts_with('"') && is_unnamed(text.strip_prefix("machine/").unwrap_or(text))
+    text.strip_prefix("machine/").unwrap_or(text).starts_with(UNRESOLVED)
 }
 
 fn is_unnamed(text: &str) -> bool {

@@ -15,8 +15,10 @@ pub(super) struct ClusterState {
     pub(super) directory: Directory,
     /// The principals of access keys and client certificates. They are read only for pruning.
     pub(super) credential_holders: BTreeSet<String>,
-    /// Whether the caller may not read some policies that could depend on a changed label.
-    pub(super) has_hidden_policies: bool,
+    /// The collections that the caller may not list.
+    pub(super) hidden: BTreeSet<Collection>,
+    /// The issuers that a restore has suspended. They are read only if an issuer differs.
+    pub(super) suspended_issuers: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -41,6 +43,16 @@ impl ClusterState {
             self.directory.insert(&id, stored.text("id"));
         }
         self.objects.insert(id, stored);
+    }
+
+    /// Translates the references in all objects again, after the directory has grown.
+    pub(super) fn refresh_names(&mut self) {
+        let has_references = |id: &ObjectId, _: &mut StoredObject| {
+            !matches!(id.kind(), Kind::Key | Kind::Machine | Kind::Namespace)
+        };
+        for (id, stored) in self.objects.extract_if(.., has_references).collect::<Vec<_>>() {
+            self.insert(&id.collection, stored.response);
+        }
     }
 
     pub(super) fn in_collection(

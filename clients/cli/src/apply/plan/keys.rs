@@ -42,16 +42,23 @@ pub(super) fn placeholder_activation(fields: &Fields) -> Value {
     json!(Time(ends.into_iter().flatten().min().unwrap_or(Time::MAX.0).saturating_sub(1)))
 }
 
+/// Whether an interrupted run has left this key inactive.
+pub(in crate::apply) fn is_unfinished(key: &StoredObject) -> bool {
+    key.text("state") == "pre_active"
+        && *fields::get(&key.fields, "activate_at") == placeholder_activation(&key.fields)
+}
+
 /// Checks the changes to an existing key, and completes an interrupted creation.
 pub(super) fn check_update(
     stored: &StoredObject,
+    wanted: &Fields,
     changes: &mut Vec<Change>,
     now: Time,
 ) -> Result<(), FieldError> {
     let activation = fields::get(&stored.fields, "activate_at");
     let is_pre_active = stored.text("state") == "pre_active";
-    let is_unfinished = is_pre_active && *activation == placeholder_activation(&stored.fields);
-    if is_unfinished && !changes.iter().any(|change| change.path == "activate_at") {
+    let is_unfinished = is_unfinished(stored);
+    if is_unfinished && !wanted.contains_key("activate_at") {
         changes.push(Change {
             path: "activate_at".into(),
             old: activation.clone(),
@@ -60,10 +67,12 @@ pub(super) fn check_update(
     }
     let is_past = |change: &Change| fields::quantity(&change.new).is_some_and(|time| time <= now.0);
     changes.retain(|change| change.path != "activate_at" || is_pre_active || !is_past(change));
-    let expires = ["expires_at", "material_expires_at"].iter().any(|path| {
-        let changed = changes.iter().find(|change| change.path == *path);
+    let remains = |path: &str| {
+        let changed = changes.iter().find(|change| change.path == path);
         !changed.map_or(fields::get(&stored.fields, path), |change| &change.new).is_null()
-    });
+    };
+    let expires = remains("expires_at") || remains("material_expires_at");
+    let retires = remains("rotation.retire_after");
     for change in &*changes {
         let path = change.path.as_str();
         let effect = match path {
@@ -74,6 +83,9 @@ pub(super) fn check_update(
                 "would enable versions that were revoked"
             }
             _ if MINIMUM_VERSIONS.contains(&path) => "would disable versions",
+            "rotation.period" if retires && is_earlier(change) => {
+                "would retire the primary version sooner"
+            }
             "deletion_protection" if change.new == false && expires => {
                 "would let the key's expiry destroy it"
             }
@@ -108,12 +120,18 @@ pub(super) fn check_new(input: PlanInput<'_>, step: &Step<'_>) -> Result<(), Fie
     if step.change("material_expires_at").is_some() {
         return Err(FieldError::new("material_expires_at", "a new key has no imported material"));
     }
+    let date = |path: &str| fields::quantity(&step.change(path)?.new);
+    let ends_first = |path: &&str| date(path).is_some_and(|end| Some(end) <= date("activate_at"));
+    if let Some(path) = ["deactivate_at", "expires_at"].into_iter().find(ends_first) {
+        return Err(FieldError::new(path, "must be after `activate_at`"));
+    }
     let is_declared = |id: &ObjectId| input.configuration.declarations.contains_key(id);
     if step.id.owning_ca().is_some_and(|ca| is_declared(&ca))
-        && let Some(path) =
-            ["expires_at", "activate_at"].iter().find(|path| step.change(path).is_some())
+        && let Some(path) = ["expires_at", "activate_at", "rotation.period"]
+            .iter()
+            .find(|path| step.change(path).is_some())
     {
-        return Err(FieldError::new(path, "a CA's key cannot have this date"));
+        return Err(FieldError::new(path, "a CA's key cannot have this field"));
     }
     let key = Collection::new(Kind::Key, step.id.affected_namespace()).object(&step.id.name);
     if step.id.kind() == Kind::Alias && is_declared(&key) {
@@ -136,6 +154,33 @@ pub(super) fn check_new(input: PlanInput<'_>, step: &Step<'_>) -> Result<(), Fie
         return Err(FieldError::new("parent", "the parents must not form a cycle"));
     }
     Ok(())
+}
+
+/// Checks a key against the settings in the files, which a dry run does not see.
+pub(super) fn check_settings(input: PlanInput<'_>, step: &Step<'_>) -> Result<(), FieldError> {
+    let settings =
+        input.configuration.declarations.get(&Collection::new(Kind::Settings, None).object(""));
+    let Some(settings) = settings.filter(|_| step.id.kind() == Kind::Key) else { return Ok(()) };
+    let conflict = step.changes.iter().find_map(|Change { path, new, .. }| {
+        let setting = governing_setting(path, new)?;
+        let value = fields::get(&settings.fields, setting);
+        let is_too_short =
+            fields::quantity(new).is_some_and(|period| Some(period) < fields::quantity(value));
+        (is_too_short || *value == false || *value == "forbidden").then_some((path, setting))
+    });
+    conflict.map_or(Ok(()), |(path, setting)| {
+        Err(FieldError::new(path, format_args!("the setting `{setting}` does not allow this")))
+    })
+}
+
+/// The setting that decides whether a key's field may have this value.
+pub(in crate::apply) fn governing_setting(path: &str, value: &Value) -> Option<&'static str> {
+    match (path, value.as_str()?) {
+        ("algorithm", "x-wing") => Some("draft_algorithms"),
+        ("export", "plaintext") => Some("plaintext_export"),
+        ("rotation.period", _) => Some("min_rotation_period"),
+        _ => None,
+    }
 }
 
 fn awaits_certificate(input: PlanInput<'_>, ca: &ObjectId) -> bool {

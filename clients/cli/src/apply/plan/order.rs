@@ -18,6 +18,7 @@ use super::{Change, Plan, PlanInput, Step, StepAction, keys, prune};
 use crate::apply::cedar;
 use crate::apply::fields::{self, Fields};
 use crate::apply::kind::{Collection, KEY_UPDATE_FIELDS, Kind, ObjectId, includes};
+use crate::apply::state::StoredObject;
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Phase {
@@ -62,11 +63,11 @@ struct Rematches {
 
 pub(super) fn arrange<'a>(input: PlanInput<'a>, plan: &mut Plan<'a>) {
     let labels = labels_in_policies(input);
+    let has_hidden_policies = input.state.hidden.iter().any(|hidden| hidden.kind == Kind::Policy);
     let is_label_read = |path: &str| {
         let label = path.strip_prefix("labels.");
         label.is_some_and(|label| {
-            input.state.has_hidden_policies
-                || labels.as_ref().is_none_or(|read| read.contains(label))
+            has_hidden_policies || labels.as_ref().is_none_or(|read| read.contains(label))
         })
     };
     let (access, others): (Vec<_>, Vec<_>) =
@@ -135,7 +136,7 @@ fn place_setting<'a>(step: Step<'a>, is_label_read: &dyn Fn(&str) -> bool) -> Ve
             });
         }
         (Kind::Ca, _) => Phase::CreateKeys,
-        (Kind::Issuer | Kind::Alias, StepAction::Create) => Phase::Add,
+        (Kind::Alias, StepAction::Create) => Phase::Add,
         (Kind::Alias, _) => Phase::Relax,
         (Kind::ApprovalRule, StepAction::Create) => Phase::Restrict,
         (Kind::ApprovalRule, _) if step.changes.iter().all(tightens_rule) => Phase::Restrict,
@@ -304,7 +305,9 @@ fn restricted_later(steps: &[Step<'_>]) -> BTreeSet<Collection> {
             Phase::Replace,
             Phase::Remove,
         ];
+        let is_new_issuer = step.id.kind() == Kind::Issuer && step.action == StepAction::Create;
         phases.contains(&step.phase)
+            && !is_new_issuer
             && !matches!(step.id.kind(), Kind::Key | Kind::Alias | Kind::Profile)
     };
     let scope = |step: &Step<'_>| Collection {
@@ -385,11 +388,14 @@ fn defer_first_rules(input: PlanInput<'_>, steps: &mut [Step<'_>]) -> Option<Str
             .any(|operation| Right::covered_by(operation).any(|right| needed.contains(&right)))
     };
     let has_keys = |rule: &Step<'_>| {
-        let namespaces = Collection::new(Kind::Namespace, None);
-        input.state.in_collection(&namespaces).any(|(id, stored)| {
-            rule.id.affected_namespace().is_none_or(|name| name == id.name)
-                && stored.response["counts"]["keys"] != 0
-        })
+        let is_used = |stored: &StoredObject| stored.response["counts"]["keys"] != 0;
+        let Some(name) = rule.id.affected_namespace() else {
+            let namespaces = Collection::new(Kind::Namespace, None);
+            return input.state.hidden.contains(&namespaces)
+                || input.state.in_collection(&namespaces).any(|(_, stored)| is_used(stored));
+        };
+        let is_declared = input.configuration.declarations.contains_key(&ObjectId::namespace(name));
+        input.state.namespace(name).map_or(!is_declared, is_used)
     };
     let blocking = steps.iter().find(|step| is_new_rule(step) && covers_setup(step))?.id.clone();
     let mut is_deferred = true;

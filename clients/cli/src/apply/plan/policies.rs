@@ -4,7 +4,7 @@ use model_types::limits::POLICY_TEXT_MAX;
 
 use super::Change;
 use crate::apply::cedar::{self, Statement};
-use crate::apply::references::is_unnamed_literal;
+use crate::apply::references::is_unresolved_literal;
 use crate::apply::validate::FieldError;
 
 pub(super) struct PolicyChange<'a> {
@@ -79,12 +79,12 @@ pub(super) fn check_update(changes: &[Change]) -> Result<(), FieldError> {
     Ok(())
 }
 
-/// Whether `new` differs only where `old` has the id of a machine or key that is gone. That happens when a revoked
-/// machine is created again.
+/// Whether `new` differs only where `old` has a reference that matches nothing. That happens when a revoked machine is
+/// created again.
 fn only_renews_references(old: &Statement<'_>, new: &Statement<'_>) -> bool {
     let is_renewed = |position: usize| {
         let entity = position.checked_sub(3).map(|start| old.tokens[start]);
-        matches!(entity, Some("Service" | "Key")) && is_unnamed_literal(old.tokens[position])
+        matches!(entity, Some("Service" | "Key")) && is_unresolved_literal(old.tokens[position])
     };
     old.tokens.len() == new.tokens.len()
         && (0..old.tokens.len())

@@ -93,9 +93,12 @@ fn reason_to_keep(
             let is_declared = machines
                 .iter()
                 .any(|machine| input.configuration.declarations.contains_key(machine));
-            // A machine without a name is in a namespace that the files do not cover.
+            // A machine without a name is in a namespace that the caller may not read.
             let is_foreign = subject.starts_with("machine:") && machines.is_empty();
-            (is_foreign || (has_credential(subject) && !is_declared)).then_some(OTHER_CREDENTIAL)?
+            if is_foreign {
+                return Some("you may not read its machine");
+            }
+            (has_credential(subject) && !is_declared).then_some(OTHER_CREDENTIAL)?
         }
         Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => "it is part of an AWS key policy",
         Kind::Policy => {
@@ -139,7 +142,7 @@ fn may_permit_caller(input: PlanInput<'_>, statement: &Statement<'_>) -> bool {
         || statement.tokens.iter().any(|token| own.iter().any(|id| token.trim_matches('"') == id))
 }
 
-fn issuer_of(subject: &str) -> Option<&str> {
+pub(super) fn issuer_of(subject: &str) -> Option<&str> {
     let name =
         ["user:", "service:", "group:"].iter().find_map(|kind| subject.strip_prefix(kind))?;
     Some(name.split_once('/')?.0)

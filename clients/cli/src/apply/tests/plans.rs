@@ -70,6 +70,7 @@ fn no_plan_destroys_disables_or_replaces_a_key() {
         (json!({"limits": {"bytes": 9}}), "limits.bytes = 5".to_owned()),
         (json!({}), "rotation = { period = '90d', retire_after = '1y' }".to_owned()),
         (rotation.clone(), "rotation.retire_after = '1d'".to_owned()),
+        (rotation.clone(), "rotation.period = '1d'".to_owned()),
         (json!({}), "policy_only = true".to_owned()),
         (
             json!({"deletion_protection": true, "expires_at": LATER}),
@@ -146,11 +147,14 @@ fn a_forbid_statement_is_never_lost() {
         plan(forbid(ETL), format!("// why\n{}\n{permit}", forbid("etl").replace(", ", ",\n  "))),
         Ok(1)
     );
-    assert_eq!(
-        plan(forbid(other), forbid("etl")),
-        Ok(1),
-        "the machine was revoked and created again"
-    );
+    assert!(plan(forbid(other), forbid("etl")).is_err(), "a machine that was not read may exist");
+    let mut state =
+        cluster(&json!({}), &[(Kind::Policy, json!({"id": "p", "text": forbid(other)}))]);
+    state.directory.insert_revoked(other);
+    state.refresh_names();
+    let renewed =
+        titles(&state, &format!("[[policy]]\nid = 'p'\ntext = '{}'", forbid("etl")), false);
+    assert_eq!(renewed.unwrap(), ["update policy default/p"]);
     assert_eq!(plan(forbid("default/etl"), forbid("etl")), Ok(1), "a stored name matches nothing");
 }
 
@@ -213,7 +217,29 @@ fn pruning_keeps_safeguards_credentials_and_the_callers_access() {
 fn impossible_changes_are_found_before_the_first_change() {
     let mut state = cluster(&json!({}), &[]);
     state.insert(&in_default(Kind::Namespace), json!({"name": "ice", "state": "frozen"}));
+    state.insert(&in_default(Kind::Issuer), json!({"name": "held", "kind": "jwt"}));
+    state.suspended_issuers.insert("held".into());
     for (text, expected) in [
+        (
+            "[[issuer]]\nname = 'held'\naudiences = ['a']",
+            "1: issuer held: a restore has suspended it",
+        ),
+        (
+            "[[key]]\nname = 'a'\nactivate_at = 2041-01-01T00:00:00Z\nexpires_at = 2040-01-01T00:00:00Z",
+            "4: key default/a: `expires_at`: must be after",
+        ),
+        (
+            "settings.min_rotation_period = '30d'\nkey = [{name = 'a', rotation.period = '1d'}]",
+            "the setting `min_rotation_period` does not allow",
+        ),
+        (
+            "ca = [{name = 'a', subject = 'CN=a'}]\nkey = [{name = 'ca-a', rotation.period = '1d'}]",
+            "a CA's key cannot have",
+        ),
+        (
+            "ca = [{name = 'a', subject = 'CN=a'}]\nprofile = [{ca = 'a', name = 'p', requesters = ['user:typo/a']}]",
+            "issuer typo is neither",
+        ),
         ("[[key]]\nnamespace = 'ice'\nname = 'a'", "1: key ice/a: the namespace is frozen"),
         ("[[alias]]\nname = 'a'\nkey = 'typo'", "1: alias default/a: key default/typo is neither"),
         (
@@ -267,6 +293,17 @@ fn approval_rules_come_first_unless_they_would_lock_out_a_new_scope() {
     assert!(!is_last(text("default", "create_binding")));
     assert!(!is_last(text("new", "schedule_key_destruction")));
     assert!(is_last(text("new", "create_binding")));
+}
+
+#[test]
+fn a_new_issuer_waits_until_its_old_bindings_are_pruned() {
+    let stale = json!({"id": "1", "subject": "group:idp/all", "role": "officer"});
+    let text = "issuer = [{name = 'idp', kind = 'jwt'}]\nbinding = [{subject = 'group:idp/few', role = 'user'}]";
+    let steps = titles(&cluster(&json!({}), &[(Kind::Binding, stale)]), text, true).unwrap();
+    assert_eq!(
+        steps[..2],
+        ["delete binding officer for group:idp/all in default", "create issuer idp"]
+    );
 }
 
 #[test]
