@@ -104,7 +104,7 @@ async fn the_printed_fixes_make_a_new_cluster_fit_for_production() {
     let output = shell(&cluster, &find(&cluster, "bootstrap_token").await.unwrap().fix);
     cluster.token = output.split_whitespace().find(|word| word.starts_with("sr.")).unwrap().into();
     let tokens = cluster.client().tokens(&wire::Page::default()).await.unwrap().tokens;
-    let roles = tokens.iter().map(|token| token.roles.len());
+    let roles = tokens.iter().map(|token| token.bindings.len());
     assert_eq!(roles.collect::<Vec<_>>(), [3, 3], "no token may have every role: {tokens:?}");
     let left = doctor(&cluster).await;
     let ids: Vec<_> = left.iter().map(|finding| (&*finding.id, finding.severity)).collect();

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::{Output, Stdio};
+use std::time::Duration;
 
 use chaos_tests::bucket::Bucket;
 use chaos_tests::dev_cluster::{binary, reserve_address};
@@ -74,6 +75,8 @@ async fn empty_nodes_wait_for_a_restore_from_their_bucket_and_then_join() {
     workstation
         .run("strongroom key create orders; echo kept | strongroom encrypt --key orders > sealed")
         .await;
+    let status = workstation.run("strongroom cluster status -o json").await;
+    let lost_id = serde_json::from_str::<wire::ClusterStatus>(&status).unwrap().cluster_id;
 
     lose_every_node(&mut fixture);
     // The node that would bootstrap has no bucket, so only the others can stop it.
@@ -85,7 +88,7 @@ async fn empty_nodes_wait_for_a_restore_from_their_bucket_and_then_join() {
     let restore = async |operator_key: &str| {
         let script = format!(
             "strongroom restore --config '{}' --from {} --identity '{}' --kit-share kit/* --shell \
-             --operator-key /dev/stdin < {operator_key}",
+             --cluster {lost_id} --operator-key /dev/stdin < {operator_key}",
             fixture.nodes[1].config.display(),
             Bucket::url("production"),
             bucket.identity.display()
@@ -113,6 +116,9 @@ async fn empty_nodes_wait_for_a_restore_from_their_bucket_and_then_join() {
         let health = fixture.strongroom(node, &["health", "--serving"]).await;
         assert!(health.status.success(), "{}", output_text(&health));
     }
+    let again = restore("operator.pem").await;
+    assert!(output_text(&again).contains("which has a cluster"), "{}", output_text(&again));
+    assert_eq!(workstation.run("strongroom decrypt sealed").await, "kept\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,10 +167,14 @@ async fn backups_in_a_folder_allow_a_new_cluster_with_a_warning() {
     // A restart checks at once, and must not take the cluster's own backup for an earlier one.
     fixture.running[0] = None;
     fixture.start(0);
+    let serves = async || fixture.strongroom(0, &["health", "--serving"]).await.status.success();
+    eventually("the node serves again", serves).await;
     let status = Workstation { fixture: &fixture, exports }.status().await;
     assert!(!status.contains(WARNING), "{status}");
 
     lose_every_node(&mut fixture);
+    // The name of a backup has whole seconds, so the next cluster must start in a later one.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.start(0);
     let workstation = Workstation::init(&fixture).await;
     eventually("status warns", async || workstation.status().await.contains(WARNING)).await;
