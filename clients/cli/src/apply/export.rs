@@ -149,7 +149,7 @@ fn has_reproducible_parents(state: &ClusterState, ca: &ObjectId) -> bool {
 /// Whether another cluster can have the principal or group `subject`, which is part of `fields`.
 fn is_portable(state: &ClusterState, subject: &str, fields: &Fields) -> bool {
     match subject.split_once(':') {
-        Some(("token", _)) => false,
+        Some(("token", _)) | None => false,
         Some(("machine", _)) => [Kind::Binding, Kind::Profile]
             .iter()
             .all(|kind| references::unnamed(*kind, fields).is_empty()),
@@ -157,7 +157,6 @@ fn is_portable(state: &ClusterState, subject: &str, fields: &Fields) -> bool {
             let issuer = name.split('/').next().unwrap_or_default();
             state.objects.contains_key(&Collection::new(Kind::Issuer, None).object(issuer))
         }
-        None => false,
     }
 }
 
@@ -182,7 +181,7 @@ fn entry(state: &ClusterState, id: &ObjectId, stored: &StoredObject, now: Time) 
             );
         }
         Kind::Namespace if stored.text("state") == "frozen" => {
-            entry.omissions.push("it is frozen".into())
+            entry.omissions.push("it is frozen".into());
         }
         Kind::Ca => entry
             .omissions

@@ -258,7 +258,7 @@ async fn read_permitted(
                 }
             }
             Err(error) if error.code() == Some(Code::Forbidden) => {
-                denials.push((collection, error))
+                denials.push((collection, error));
             }
             Err(error) => return Err(read_error(&collection, error)),
         }

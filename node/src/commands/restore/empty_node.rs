@@ -59,7 +59,7 @@ impl EmptyNode {
         loop {
             match DataDir::lock(path) {
                 Err(DataDirError::InUse(_)) if Instant::now() < deadline => {
-                    sleep(POLL_INTERVAL).await
+                    sleep(POLL_INTERVAL).await;
                 }
                 dir => return Ok(Self { dir: dir?, pause }),
             }

@@ -152,7 +152,7 @@ fn split<'a>(step: &Step<'a>, phase_of: &dyn Fn(&Change) -> Phase) -> Vec<Step<'
     let part = |phase| {
         let changes =
             step.changes.iter().filter(|change| phase_of(change) == phase).cloned().collect();
-        Step { phase, changes, ..step.clone() }
+        Step { changes, phase, ..step.clone() }
     };
     phases.into_iter().map(part).collect()
 }
