@@ -112,6 +112,8 @@ async fn an_export_gives_an_empty_cluster_the_same_configuration() {
         .await;
 
     let second = ShellFixture::with_cluster(DevCluster::bootstrap(&options).await);
+    // A development cluster starts with machines for its AWS and KMIP clients.
+    second.admin("strongroom machine list -o name | xargs -n 1 strongroom machine revoke", 0).await;
     let export = first.folder.path().join("export");
     let copy = format!("cp -r {} config; strongroom apply -f config --yes", export.display());
     assert!(second.admin(&copy, 1).await.contains("nothing was changed"));
@@ -180,7 +182,7 @@ async fn updates_keep_omitted_fields_and_emergency_measures() {
         ("[[key]]\nnamespace = 'typo'\nname = 'k'", "bad.toml:3: "),
         ("[[binding]]\nsubject = 'user:typo/ann'\nrole = 'user'", "bad.toml:4: "),
         ("[[approval_rule]]\nid = 'r'\noperations = ['encrypt']\napprovals = 1", "bad.toml:5: "),
-        ("[[ca]]\nname = 'c'\nsubject = 'nonsense'", "bad.toml:5: "),
+        ("[[ca]]\nname = 'c'\nsubject = 'nonsense'", "bad.toml:3: ca default/c"),
     ] {
         fixture.write("bad.toml", format!("[[namespace]]\nname = 'new'\n{entry}"));
         let printed = fixture.admin("strongroom apply -f bad.toml --yes", 1).await;
