@@ -30,16 +30,24 @@ pub(crate) enum Setup {
     ///
     /// The command connects to nothing. It creates the operators' keys and the backup key, unless
     /// they exist.
+    #[command(after_help = "Examples:\n  \
+        strongroom setup generate deployment.toml --out cluster\n  \
+        strongroom setup generate deployment.toml --out cluster --join kms-4\n  \
+        strongroom setup generate deployment.toml --out restored --restore")]
     Generate(generate::Generate),
     /// Write join tokens for an arbiter, a standby, another release, or a new or replaced host
     ///
     /// Exits with 1 while operators on other machines still have to sign.
+    #[command(after_help = "Examples:\n  \
+        strongroom setup admit deployment.toml --out cluster kms-4")]
     Admit(admit::Admit),
     /// Make the running cluster fit for production, and list where each secret must go
     ///
     /// Creates the recovery kit, rehearses a restore, turns on `backup_before_use`, adds an audit
     /// sink, replaces the bootstrap token and runs `doctor`. You can repeat it after any failure.
     /// Run it on a machine outside the cluster that you trust with every key.
+    #[command(after_help = "Examples:\n  \
+        strongroom setup finish deployment.toml --out cluster --credentials init.json")]
     Finish(finish::Finish),
 }
 

@@ -309,19 +309,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom cluster settings --minting within --operator-key operator.pem",
         ],
     ),
-    (
-        "setup generate",
-        &[
-            "strongroom setup generate deployment.toml --out cluster",
-            "strongroom setup generate deployment.toml --out cluster --join kms-4",
-            "strongroom setup generate deployment.toml --out restored --restore",
-        ],
-    ),
-    ("setup admit", &["strongroom setup admit deployment.toml --out cluster kms-4"]),
-    (
-        "setup finish",
-        &["strongroom setup finish deployment.toml --out cluster --credentials init.json"],
-    ),
+    ("apply", &["strongroom apply -f config --plan", "strongroom apply -f config --prune --yes"]),
+    ("export-config", &["strongroom export-config --out config"]),
     (
         "recovery-kit create",
         &["strongroom recovery-kit create --operator-key operator.pem --out kit --threshold 3"],
