@@ -62,7 +62,7 @@ def uses():
 
 def key_effects(before, after):
     effects = {name for name in ["destroys", "disables", "rotates"] if after[name] - before[name]}
-    doomed = {part for part, _ in after["destroys"] - before["destroys"]}
+    doomed = after["destroys"] - before["destroys"]
     # Removing a safeguard is another effect, so only those count that the key still has.
     effects |= {f"ignores {name}" for name in before["safeguards"] if doomed & after["safeguards"].get(name, set())}
     # A destruction also stops a key, but has guards of its own.

@@ -46,6 +46,17 @@ def in_days(days):
     return datetime.fromtimestamp(time.time() + days * DAY, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
+def is_too_soon(part, cause, period):
+    """Whether a key's or version's destruction begins within `period` of its last use. An expiry begins at its time."""
+    if not part["usage"]["uses"]:
+        return False
+    if cause not in ["expires_at", "material_expires_at"]:
+        return True
+    seconds = int(period[:-1]) * {"h": 3_600, "d": DAY}[period[-1]]
+    unused = datetime.fromisoformat(part[cause]) - datetime.fromisoformat(part["usage"]["last_used_at"])
+    return unused.total_seconds() < seconds
+
+
 def seal(public_key, material=MATERIAL):
     """Encrypts key material for an import with RSA-OAEP."""
     oaep = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
@@ -293,18 +304,22 @@ class World:
         dates = ["destroy_at"] + ["expires_at", "material_expires_at"] * (not shown["deletion_protection"])
         rotation = shown.get("rotation") or {}
         stopped = ["disabled", "suspended", "deactivated", "compromised"]
-        return {
-            "revision": shown["revision"],
-            # The parts that each of the key's safeguards protects.
-            "safeguards": {
-                name: {part for part, it in parts if name == "deletion_protection" or it["usage"]["uses"]}
-                for name in ["deletion_protection", "destruction_unused_for"]
-                if shown.get(name)
-            },
-            "destroys": {(part, date) for part, it in parts for date in dates if it.get(date)}
+        destroys = (
+            {(part, date) for part, it in parts for date in dates if it.get(date)}
             | {(part, "destroyed") for part, it in parts if it["state"] == "destroyed"}
             # A key awaits an import if only its primary version does, while its other versions keep their material.
-            | {(it["version"], "pending_import") for it in versions if it["state"] == "pending_import"},
+            | {(it["version"], "pending_import") for it in versions if it["state"] == "pending_import"}
+        )
+        # The destructions that each of the key's safeguards forbids.
+        safeguards = {"deletion_protection": destroys} if shown["deletion_protection"] else {}
+        if period := shown.get("destruction_unused_for"):
+            safeguards["destruction_unused_for"] = {
+                (part, cause) for part, cause in destroys if is_too_soon(dict(parts)[part], cause, period)
+            }
+        return {
+            "revision": shown["revision"],
+            "safeguards": safeguards,
+            "destroys": destroys,
             # Cancelling a destruction leaves a key disabled, which takes nothing away.
             "disables": {(part, "stopped") for part, it in parts if it["state"] in [*stopped, "destruction_scheduled"]}
             | {(name, str(shown[name])) for name in ["deactivate_at", "limits"] if shown.get(name)}
