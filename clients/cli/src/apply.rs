@@ -40,6 +40,8 @@ use crate::{CliError, GlobalOptions};
 
 /// How many problems one run prints.
 const PROBLEMS_MAX: usize = 50;
+/// How often one run continues after it lost the response to a change.
+const RESUMPTIONS_MAX: usize = 5;
 
 #[derive(Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "these are command-line flags")]
@@ -115,7 +117,22 @@ impl Apply {
             return Err(CliError::Rejected("the cluster differs from the files".into()));
         }
         confirm("Make these changes?", self.yes)?;
-        execute::run(&client, &state, &plan.steps).await?;
+        let mut result = execute::run(&client, &state, &plan.steps).await;
+        for _ in 0..RESUMPTIONS_MAX {
+            if !result.as_ref().is_err_and(execute::is_outcome_unknown) {
+                break;
+            }
+            notice("reading the cluster again to continue");
+            let state = read::for_plan(&client, &configuration, self.prune).await?;
+            let rest = plan::make(PlanInput { state: &state, ..input }).ok();
+            let rest = rest.filter(|rest| plan.includes(rest)).ok_or_else(|| {
+                CliError::Rejected(
+                    "the cluster has changed since the plan was made: repeat this command".into(),
+                )
+            })?;
+            result = execute::run(&client, &state, &rest.steps).await;
+        }
+        result?;
         notice(format!("made {}", count(plan.steps.len() as u64, "change")));
         Ok(())
     }

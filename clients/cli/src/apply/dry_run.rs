@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use client::{Client, Request};
+use client::{Client, Repeat, Request};
 use futures_util::{StreamExt, stream};
 use model_types::{Namespace, TokenRole};
 use serde_json::Value;
@@ -171,7 +171,7 @@ impl Context<'_> {
             collection.namespace = Some(Namespace::DEFAULT.to_owned());
             substitute = Substitute::Namespace;
         }
-        Some((request(&trial, stored, &body), substitute))
+        Some((request(&trial, stored, &body, Repeat::Freely), substitute))
     }
 }
 

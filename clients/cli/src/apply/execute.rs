@@ -1,6 +1,6 @@
 //! Sends the steps of a plan to the cluster.
 
-use client::{Client, Request};
+use client::{Client, Repeat, Request};
 use http::Method;
 use http::header::{HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use serde_json::{Value, json};
@@ -37,12 +37,20 @@ pub(super) async fn run(
                 step.id, approval.have, approval.needed, approval.id
             )));
         }
-        notice(
-            step.problem("", format_args!("failed. {progress}, and you can repeat this command")),
-        );
+        let message = if is_outcome_unknown(&error) {
+            format!("may or may not be done. Before it, {progress}")
+        } else {
+            format!("failed. {progress}, and you can repeat this command")
+        };
+        notice(step.problem("", message));
         return Err(error);
     }
     Ok(())
+}
+
+/// Whether the request that failed may have taken effect.
+pub(super) fn is_outcome_unknown(error: &CliError) -> bool {
+    matches!(error, CliError::Client(error) if !error.is_definite())
 }
 
 async fn perform(
@@ -75,7 +83,8 @@ async fn perform(
             "{id} refers to a machine or key that does not exist"
         )));
     }
-    let mut request = request(step, stored.as_ref(), &body)?;
+    // A large run would use up its principal's idempotency keys. After a lost response, `apply` plans again instead.
+    let mut request = request(step, stored.as_ref(), &body, Repeat::Never)?;
     if let Some(revision) = stored.and_then(|stored| stored.response["revision"].as_u64()) {
         request =
             request.header(IF_MATCH, format!("\"{revision}\"").parse().map_err(CliError::local)?);
@@ -132,13 +141,15 @@ pub(super) fn request(
     step: &Step<'_>,
     stored: Option<&StoredObject>,
     body: &Fields,
+    repeat: Repeat,
 ) -> Result<Request, client::Error> {
     let id = &step.id;
     let (method, path) = match step.action {
         StepAction::Delete => {
             let binding = stored.filter(|_| id.kind() == Kind::Binding);
             let name = binding.map_or(id.name.as_str(), |binding| binding.text("id"));
-            return Request::change(Method::DELETE, id.collection.clone().object(name).path());
+            let path = id.collection.clone().object(name).path();
+            return Ok(Request::new(Method::DELETE, path, repeat));
         }
         StepAction::Create | StepAction::Update if id.kind().is_replaced() => {
             (Method::PUT, id.path())
@@ -146,5 +157,5 @@ pub(super) fn request(
         StepAction::Create => (Method::POST, id.collection.path()),
         StepAction::Update => (Method::PATCH, id.path()),
     };
-    Request::change(method, path)?.json(&fields::nest(body))
+    Request::new(method, path, repeat).json(&fields::nest(body))
 }

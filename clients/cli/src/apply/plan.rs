@@ -7,7 +7,7 @@ mod policies;
 mod prune;
 mod quotas;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use wire::{Caller, Time};
@@ -96,6 +96,27 @@ pub(super) fn make(input: PlanInput<'_>) -> Result<Plan<'_>, Vec<String>> {
     }
     order::arrange(input, &mut plan);
     Ok(plan)
+}
+
+impl Plan<'_> {
+    /// Whether a user who confirmed this plan has also confirmed `other`.
+    pub(super) fn includes(&self, other: &Plan<'_>) -> bool {
+        let mut confirmed = BTreeMap::<_, Vec<_>>::new();
+        for step in &self.steps {
+            confirmed.entry(&step.id).or_default().push(step);
+        }
+        other.steps.iter().all(|step| {
+            let Some(steps) = confirmed.get(&step.id) else { return false };
+            let is_confirmed = |change: &Change| {
+                let mut same_field = steps.iter().filter_map(|step| step.change(&change.path));
+                same_field.any(|confirmed| confirmed.new == change.new)
+            };
+            match step.action {
+                StepAction::Delete => steps.iter().any(|step| step.action == StepAction::Delete),
+                StepAction::Create | StepAction::Update => step.changes.iter().all(is_confirmed),
+            }
+        })
+    }
 }
 
 impl<'a> Step<'a> {

@@ -321,3 +321,26 @@ fn a_plan_shows_no_secret_and_no_control_character() {
         assert!(!shown.contains("hunter2") && !shown.contains('\u{1b}'), "{shown}");
     }
 }
+
+#[test]
+fn a_run_continues_only_with_changes_that_were_confirmed() {
+    let text = r#"
+        key = [{ name = "orders", description = "new", labels.a = "1" }]
+        machine = [{ name = "etl" }, { name = "web" }]
+    "#;
+    let configuration = parse("a.toml", text).unwrap();
+    let caller = caller();
+    let machine = |name: &str| (Kind::Machine, json!({"name": name, "id": format!("{name:0>32}")}));
+    let labelled = json!({"labels": {"a": "1"}});
+    let before = cluster(&labelled, &[machine("01d")]);
+    let confirmed = plan::make(input(&configuration, &before, &caller, true)).unwrap();
+    for (state, is_confirmed) in [
+        (cluster(&labelled, &[machine("01d"), machine("web")]), true),
+        (cluster(&json!({"description": "new", "labels": {"a": "1"}}), &[machine("web")]), true),
+        (cluster(&json!({"labels": {"a": "2"}}), &[]), false),
+        (cluster(&labelled, &[machine("add")]), false),
+    ] {
+        let rest = plan::make(input(&configuration, &state, &caller, true)).unwrap();
+        assert_eq!(confirmed.includes(&rest), is_confirmed);
+    }
+}
