@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
-use model_types::{Name, Right};
+use model_types::{AWS_POLICY_PREFIX, Name, Right};
 use serde_json::json;
 use wire::{Code, Policy, PolicyError, Problem};
 
@@ -13,8 +13,6 @@ use crate::context::{Context, Output, needs, redirect};
 use crate::form::{self, Form, invalid, reason_field, text_area, text_field};
 use crate::url::Url;
 
-/// Policies with this prefix show an AWS key policy, which only the AWS API can edit.
-const AWS_PREFIX: &str = "aws-key-policy-";
 const EXAMPLE: &str = "permit(\n  principal in Group::\"corp/support\",\n  action == Action::\"decrypt\",\n  resource\n);";
 
 pub(super) fn list(context: &Context, policies: &[Policy]) -> Markup {
@@ -25,7 +23,7 @@ pub(super) fn list(context: &Context, policies: &[Policy]) -> Markup {
                 .heading {
                     h3 { (policy.id) @if policy.is_unreadable { " " span.badge.bad { "unreadable" } } }
                     .actions {
-                        @if scope::allows(context, Right::PutPolicy) && !policy.id.starts_with(AWS_PREFIX) {
+                        @if scope::allows(context, Right::PutPolicy) && !policy.id.starts_with(AWS_POLICY_PREFIX) {
                             a.button href=(form_url(context, "policy").query("id", &policy.id)) { "Edit" }
                         }
                         @if scope::allows(context, Right::DeletePolicy) { (delete_button(context, policy)) }

@@ -1,6 +1,6 @@
 //! Aliases: further names of a key, which can be moved to another key.
 
-use model_types::limits::{ALIAS_NAME_MAX, KEY_ALIASES_MAX};
+use model_types::limits::KEY_ALIASES_MAX;
 use model_types::{KeyId, KeyName, Namespace, Operation, Time};
 use serde::{Deserialize, Serialize};
 
@@ -33,15 +33,6 @@ pub struct PutAlias {
 pub struct DeleteAlias {
     pub target: KeyChangeTarget,
     pub name: String,
-}
-
-impl Alias {
-    /// Whether `name` has the form of an alias. AWS reserves those that start with `aws/`.
-    pub fn is_valid_name(name: &str) -> bool {
-        (1..=ALIAS_NAME_MAX).contains(&name.len())
-            && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"/_-".contains(&it))
-            && !name.starts_with("aws/")
-    }
 }
 
 pub(super) fn record(namespace: &Namespace, name: &str) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! A key's policy in the language of AWS KMS. It is stored to be shown, and enforced as Cedar policies.
 
 use model_types::limits::KEY_POLICIES_MAX;
-use model_types::{KeyId, Name, Scope};
+use model_types::{AWS_POLICY_PREFIX, KeyId, Name, Scope};
 use serde::{Deserialize, Serialize};
 
 use super::change::PutPolicy;
@@ -15,7 +15,6 @@ use crate::namespaces::QuotaResource;
 
 /// A document is stored in parts of this size, because records must be small.
 const PART_BYTES: usize = 3_000;
-const POLICY_PREFIX: &str = "aws-key-policy-";
 
 /// A policy document and its translation.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -41,12 +40,12 @@ type DocumentPart = (bool, Vec<u8>);
 
 impl PolicyDocument {
     pub fn policy_id(position: usize) -> Name {
-        Name::new(format!("{POLICY_PREFIX}{}", position + 1)).expect("the id is plain")
+        Name::new(format!("{AWS_POLICY_PREFIX}{}", position + 1)).expect("the id is plain")
     }
 
     /// Whether `id` is one of the names that the Cedar translation of an AWS key policy uses.
     pub fn is_policy_id(id: &str) -> bool {
-        id.starts_with(POLICY_PREFIX)
+        id.starts_with(AWS_POLICY_PREFIX)
     }
 
     pub(crate) fn details(&self) -> Details {
@@ -87,7 +86,7 @@ pub fn next_key_with_document(
 impl ApplyContext<'_> {
     /// Whether a policy with this id would belong to a key's document.
     pub(crate) fn is_from_document(&self, scope: &Scope, id: &Name) -> Result<bool, ApplyError> {
-        let (Scope::Key(namespace, name), true) = (scope, id.starts_with(POLICY_PREFIX)) else {
+        let (Scope::Key(namespace, name), true) = (scope, id.starts_with(AWS_POLICY_PREFIX)) else {
             return Ok(false);
         };
         let Some(key) = keys::view::key(&self.draft, namespace, name)? else { return Ok(false) };
@@ -105,7 +104,7 @@ impl ApplyContext<'_> {
             self.draft.remove(part_record(key.id, position));
         }
         for (id, policy) in view::policies(&self.draft, scope, None, KEY_POLICIES_MAX as usize)? {
-            if id.starts_with(POLICY_PREFIX) {
+            if id.starts_with(AWS_POLICY_PREFIX) {
                 self.remove_policy(at::policy(scope, &id), &policy)?;
                 self.count(scope, QuotaResource::Policies, -1)?;
             }

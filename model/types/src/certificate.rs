@@ -20,6 +20,8 @@ pub const CERTIFICATE_NAMES_MAX: usize = 100;
 pub const CERTIFICATE_NAMES_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries in each list of a profile or an ACME binding.
 pub const PROFILE_ENTRIES_MAX: usize = 256;
+/// The highest `max_ttl` of a profile.
+pub const PROFILE_TTL_MAX: crate::Span = crate::Span::from_hours(24 * 3_660);
 
 words! {
     /// What a certificate may be used for in TLS.

@@ -46,8 +46,8 @@ pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use attributes::{LinkKind, UsageMask};
 pub use certificate::{
     CA_KEY_PREFIX, CERTIFICATE_NAMES_BYTES_MAX, CERTIFICATE_NAMES_MAX, CertificateNameError,
-    CertificateUsage, NameRules, PROFILE_ENTRIES_MAX, RevocationReason, Serial, SubjectName,
-    SubjectRules, ca_key_name,
+    CertificateUsage, NameRules, PROFILE_ENTRIES_MAX, PROFILE_TTL_MAX, RevocationReason, Serial,
+    SubjectName, SubjectRules, ca_key_name,
 };
 pub use ids::{
     ApprovalId, BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId,
@@ -57,7 +57,10 @@ pub use key::{Export, KeyDerivation, KeyFinding, KeyOrder, Origin, PlaintextExpo
 pub use label::{Label, LabelError};
 pub use lifecycle::{KeyUse, Operation, State, StateRule};
 pub use long_wait::LongWait;
-pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
+pub use names::{
+    AWS_POLICY_PREFIX, KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError,
+    is_alias_name,
+};
 pub use network::{Network, NetworkError};
 pub use node_label::NodeLabel;
 pub use retention::Retention;

@@ -204,6 +204,16 @@ impl Default for Namespace {
     }
 }
 
+/// The ids of the policies that translate an AWS key policy start with this.
+pub const AWS_POLICY_PREFIX: &str = "aws-key-policy-";
+
+/// Whether `name` has the form of an alias. AWS reserves those that start with `aws/`.
+pub fn is_alias_name(name: &str) -> bool {
+    (1..=crate::limits::ALIAS_NAME_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte))
+        && !name.starts_with("aws/")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

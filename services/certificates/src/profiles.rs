@@ -7,7 +7,7 @@ use model::{
 };
 use model_types::{
     CertificateNameError, CertificateUsage, KeyId, MachineId, Name, NameRules, Network,
-    PROFILE_ENTRIES_MAX, Scope, Span, SubjectRules, ca_key_name,
+    PROFILE_ENTRIES_MAX, PROFILE_TTL_MAX, Scope, Span, SubjectRules, ca_key_name,
 };
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, Error, Page, ReadAccess, ReadKeys,
@@ -19,7 +19,6 @@ use crate::CertificateService;
 use crate::chain::{check_reaches_root, load_chain, root_id};
 use crate::service::{load_ca_key, parse_name};
 
-const TTL_MAX: Span = Span::from_hours(24 * 3_660);
 /// Every issuance reads its profile, so a profile must stay small.
 const LIST_BYTES_MAX: usize = 16 << 10;
 
@@ -62,8 +61,9 @@ impl CertificateService {
                 return Err(Error::invalid_field("usages", message));
             }
             let max_ttl = Span(new.max_ttl.0);
-            if !(Span(1_000)..=TTL_MAX).contains(&max_ttl) {
-                let message = format!("`max_ttl` must be from 1s to {}", values::Span(TTL_MAX.0));
+            if !(Span(1_000)..=PROFILE_TTL_MAX).contains(&max_ttl) {
+                let message =
+                    format!("`max_ttl` must be from 1s to {}", values::Span(PROFILE_TTL_MAX.0));
                 return Err(Error::invalid_field("max_ttl", message));
             }
             if !subject.common_names.is_empty() && usages != [CertificateUsage::Client] {

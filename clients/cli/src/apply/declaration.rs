@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use model_types::limits::ALIAS_NAME_MAX;
-use model_types::{KeyName, Name, Namespace};
+use model_types::{AWS_POLICY_PREFIX, KeyName, Name, Namespace, is_alias_name};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
@@ -14,9 +14,6 @@ use super::fields::{self, Fields};
 use super::kind::{Collection, Kind, ObjectId, SECRET_FIELDS, includes};
 use super::references::{self, Directory};
 use super::validate::{self, FieldError};
-
-/// The ids of the policies that translate an AWS key policy start with this.
-pub(super) const AWS_POLICY_PREFIX: &str = "aws-key-policy-";
 
 /// Reads a file that an entry refers to. The error names the file.
 pub(super) type ReadFile<'a> = dyn FnMut(&Path) -> Result<Zeroizing<String>, String> + 'a;
@@ -184,13 +181,10 @@ fn take_name(kind: Kind, members: &mut Map<String, Value>) -> Result<String, Fie
 
 /// Checks the name of an object. Names become parts of request paths.
 pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), String> {
-    let is_alias = (1..=ALIAS_NAME_MAX).contains(&name.len())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte))
-        && !name.starts_with("aws/");
     match kind {
         Kind::Key => KeyName::check(name).map_err(|reason| reason.to_string()),
         Kind::Namespace => Namespace::new(name).map(drop).map_err(|reason| reason.to_string()),
-        Kind::Alias if is_alias => Ok(()),
+        Kind::Alias if is_alias_name(name) => Ok(()),
         Kind::Alias => Err(format!(
             "must be 1 to {ALIAS_NAME_MAX} letters, digits, `/`, `_` and `-`, and not begin with `aws/`"
         )),

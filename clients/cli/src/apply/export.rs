@@ -6,7 +6,6 @@ use model_types::Namespace;
 use serde_json::{Value, json};
 use wire::{Span, Time};
 
-use super::declaration::AWS_POLICY_PREFIX;
 use super::fields::{self, Fields};
 use super::kind::{Collection, Kind, ObjectId, includes};
 use super::plan::is_unfinished;
@@ -118,7 +117,7 @@ fn reason_to_skip(
         Kind::Binding if !is_portable(state, subject, &stored.fields) => {
             Some("its subject exists only in this cluster")
         }
-        Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => {
+        Kind::Policy if id.name.starts_with(model_types::AWS_POLICY_PREFIX) => {
             Some("it is part of an AWS key policy, without which the key may allow more")
         }
         Kind::Policy if stored.response["is_unreadable"] == true => {

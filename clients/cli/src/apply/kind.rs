@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 
 use model_types::{CA_KEY_PREFIX, Namespace};
 
-/// The kinds are in the order in which they depend on each other.
+/// A kind of object. Objects are created in this order, so each kind may depend only on earlier ones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Kind {
     Settings,

@@ -178,7 +178,7 @@ fn canonical(collection: &Collection, path: &str, value: Value) -> Result<Value,
             each(&|group| message(SubjectRules::group(group)))
         }
         (Kind::Profile, "max_ttl") => {
-            let limit = Span::from_days(3_660);
+            let limit = Span(model_types::PROFILE_TTL_MAX.0);
             let is_valid =
                 fields::quantity(&value).is_some_and(|ttl| (1_000..=limit.0).contains(&ttl));
             is_valid.then_some(value).ok_or_else(|| format!("must be from 1s to {limit}"))

@@ -2,7 +2,6 @@
 
 use gateway::AliasCondition;
 use gateway::requests::{DeleteAlias, ListAliases, PutAlias};
-use model::Alias;
 use model_types::KeyId;
 use pipeline::Error;
 use serde::Deserialize;
@@ -84,7 +83,7 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 fn parse_name(text: &str, code: Code) -> Result<&str, AwsError> {
     let message = "An alias must start with alias/ but not with alias/aws/, and have 1 to 250 more letters, digits, /, _ and -.";
     text.strip_prefix("alias/")
-        .filter(|name| Alias::is_valid_name(name))
+        .filter(|name| model_types::is_alias_name(name))
         .ok_or_else(|| code.invalid(message))
 }
 

@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::{Change, Plan, PlanInput, Step, StepAction};
 use crate::apply::cedar::{self, Statement};
-use crate::apply::declaration::AWS_POLICY_PREFIX;
 use crate::apply::fields;
 use crate::apply::kind::{Kind, ObjectId};
 use crate::apply::references;
@@ -100,7 +99,9 @@ fn reason_to_keep(
             }
             (has_credential(subject) && !is_declared).then_some(OTHER_CREDENTIAL)?
         }
-        Kind::Policy if id.name.starts_with(AWS_POLICY_PREFIX) => "it is part of an AWS key policy",
+        Kind::Policy if id.name.starts_with(model_types::AWS_POLICY_PREFIX) => {
+            "it is part of an AWS key policy"
+        }
         Kind::Policy => {
             let statements = cedar::statements(stored.text("text"));
             if statements.iter().any(Statement::is_forbid) {

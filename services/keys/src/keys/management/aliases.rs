@@ -29,7 +29,7 @@ impl KeyService {
         condition: AliasCondition,
     ) -> Result<ChangeResponse<values::Alias>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            if !Alias::is_valid_name(name) {
+            if !model_types::is_alias_name(name) {
                 let message = format!(
                     "an alias must be 1 to {ALIAS_NAME_MAX} letters, digits, `/`, `_` and `-`, and must not start with `aws/`"
                 );
@@ -159,7 +159,7 @@ fn add_key_names(
 }
 
 fn name_as_alias(key: Key) -> Option<Alias> {
-    let is_alias = Alias::is_valid_name(&key.name)
+    let is_alias = model_types::is_alias_name(&key.name)
         && *key.name != key.id.to_uuid()
         && key.state.destroyed_at().is_none()
         && key.is_in_aws();
@@ -186,7 +186,7 @@ fn check_same_kind(old: &Key, new: &Key) -> Result<(), Error> {
 }
 
 fn alias_not_found(name: &str) -> Error {
-    let name = if Alias::is_valid_name(name) { name } else { "with this name" };
+    let name = if model_types::is_alias_name(name) { name } else { "with this name" };
     Error::not_found(EntityKind::Alias, format!("the alias {name}"))
 }
 
