@@ -1,5 +1,7 @@
 //! Connects openraft to the log, the network and the timers of this node.
 
+pub(crate) mod append_order;
+pub(crate) mod append_window;
 pub(crate) mod early_election;
 pub(crate) mod handler;
 pub(crate) mod heartbeats;
@@ -12,5 +14,6 @@ pub(crate) mod network;
 pub(crate) mod piggyback;
 pub(crate) mod raft;
 pub(crate) mod readiness;
+pub(crate) mod round_trips;
 pub(crate) mod runtime;
 pub(crate) mod successor;

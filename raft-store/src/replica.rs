@@ -33,6 +33,7 @@ use crate::consensus::handler::RaftHandler;
 use crate::consensus::leader_watch::CurrentLeader;
 use crate::consensus::raft::{Raft, skip_to_term, term};
 use crate::consensus::readiness::LogProgress;
+use crate::consensus::round_trips::RoundTrips;
 use crate::consensus::runtime::RaftRuntime;
 use crate::disk_budget::{AuditCapacity, DiskBudget, DiskStatus};
 use crate::fatal::FatalSignal;
@@ -61,6 +62,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) subscribers: Subscribers,
     /// The time needed to detect a leader failure and elect a new leader.
     pub(crate) election_time: Duration,
+    pub(crate) round_trips: Arc<RoundTrips>,
     pub(crate) may_campaign: Arc<AtomicBool>,
     /// Serializes leadership transfers.
     pub(crate) transfer_lock: Arc<tokio::sync::Mutex<()>>,
@@ -107,6 +109,12 @@ impl Replica {
     /// operations.
     pub fn has_space_for_operations(&self) -> bool {
         self.0.budget.has_space_for_operations()
+    }
+
+    /// The network's round trip to the nearest quorum, if this leader pipelines its entries to it.
+    /// A proposal then commits no later if others are in flight.
+    pub fn pipelined_round_trip(&self) -> Option<Duration> {
+        self.0.round_trips.of_distant_quorum()
     }
 
     /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not

@@ -166,7 +166,11 @@ impl RecoveredReplica {
                 withdrawn: Arc::clone(&handler.withdrawn),
                 min_send_index: Arc::default(),
                 heartbeats_paused: Arc::default(),
+                state: handler.state.clone(),
+                round_trips: Arc::default(),
+                sequences: Arc::default(),
             };
+            let round_trips = Arc::clone(&network.round_trips);
             let raft = start_raft(&config, &runtime, network.clone(), log_store, machine).await?;
             let _ = handler.raft.set(raft.clone());
 
@@ -252,6 +256,7 @@ impl RecoveredReplica {
                 leader,
                 subscribers,
                 election_time,
+                round_trips,
                 may_campaign,
                 transfer_lock: Arc::default(),
                 proposal_lock: Arc::default(),
@@ -290,6 +295,7 @@ impl RecoveredReplica {
         let durable = DurableState::new(opened.log.clone(), Arc::clone(&opened.store));
         let invalid_messages = Arc::new(InvalidMessageMonitor::new(Arc::clone(&client.addresses)));
         let handler = RaftHandler {
+            append_order: Arc::default(),
             uploads: Arc::default(),
             budget: Arc::new(budget.map_err(OpenError::io(&config.dir))?),
             raft: Arc::new(OnceLock::new()),

@@ -4,22 +4,26 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
 use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
 use tokio::sync::{Mutex, watch};
 use transport::{BoxFuture, Channel, PeerCaller, PeerRejection, Service, UploadBody};
 
+use crate::consensus::append_order::{AppendOrder, AppendPosition};
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::messages::{
-    AppendReply, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
-    SnapshotReply, TransferRejection, VoteReply,
+    AppendReply, AppendRpc, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer,
+    SnapshotPart, SnapshotReply, TransferRejection, VoteReply,
 };
 use crate::consensus::raft::{Raft, read_index, term};
 use crate::consensus::readiness::Readiness;
@@ -51,6 +55,7 @@ pub struct RaftHandler {
     pub(crate) raft: Arc<OnceLock<Raft>>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) budget: Arc<DiskBudget>,
+    pub(crate) append_order: Arc<AppendOrder>,
     pub(crate) uploads: Arc<SnapshotUploads>,
     pub(crate) promises: Arc<PromiseTracker>,
     pub(crate) fence_state: Arc<FenceState>,
@@ -126,23 +131,9 @@ impl RaftHandler {
         }
         let message: RaftMessage = decode(&request).map_err(|error| invalid(&error))?;
         match message {
-            RaftMessage::Append(append) => {
-                let append = append.into_request().map_err(|error| invalid(&error))?;
-                self.check_sender(from, &append.vote)?;
-                self.validate(from, |own_term| check_append(&append, own_term))?;
-                let committed = index_of(append.leader_commit.as_ref());
-                self.contact.record_message(from, committed);
-                self.promises.record_vote(from, &append.vote);
-                self.promises.record_committed(from, append.leader_commit);
-                self.readiness.record_commit(committed);
-                // Heartbeats pass even when the disk is full: refusing them would cause an
-                // election.
-                if !append.entries.is_empty() && !self.budget.admit_entries(request.len() as u64) {
-                    return Err(PeerRejection::StorageFull);
-                }
-                let last = append.last_log_id();
-                let response = self.withhold_if_fenced(self.raft()?.append_entries(append)).await?;
-                encode_response(response.map(|result| AppendReply::new(&result, last)))
+            RaftMessage::Append(rpc) => self.append(from, rpc, None, request.len()).await,
+            RaftMessage::OrderedAppend(position, rpc) => {
+                self.append(from, rpc, Some(position), request.len()).await
             }
             RaftMessage::Vote(rpc) => {
                 let mut request = VoteRequest::new(rpc.vote, rpc.last_log_id);
@@ -189,6 +180,47 @@ impl RaftHandler {
                 read.map_err(|error| unavailable(&error))
             }
         }
+    }
+
+    /// Handles an `AppendEntries` request of `bytes` bytes.
+    async fn append(
+        &self,
+        from: NodeId,
+        rpc: AppendRpc,
+        position: Option<AppendPosition>,
+        bytes: usize,
+    ) -> Result<Bytes, PeerRejection> {
+        let append = rpc.into_request().map_err(|error| invalid(&error))?;
+        self.check_sender(from, &append.vote)?;
+        self.validate(from, |own_term| check_append(&append, own_term))?;
+        let turn = match position {
+            Some(position) => {
+                let leader_term = append.vote.leader_id().term;
+                let turn = self.append_order.wait_for_turn(from, leader_term, position).await;
+                Some(turn.ok_or_else(|| {
+                    PeerRejection::Unavailable("the previous request has not arrived".into())
+                })?)
+            }
+            None => None,
+        };
+        let committed = index_of(append.leader_commit.as_ref());
+        self.contact.record_message(from, committed);
+        self.promises.record_vote(from, &append.vote);
+        self.promises.record_committed(from, append.leader_commit);
+        self.readiness.record_commit(committed);
+        // Heartbeats pass even when the disk is full: refusing them would cause an election.
+        if !append.entries.is_empty() && !self.budget.admit_entries(bytes as u64) {
+            return Err(PeerRejection::StorageFull);
+        }
+        let last = append.last_log_id();
+        let raft = self.raft()?;
+        let appending = async {
+            let Some(turn) = turn else { return raft.append_entries(append).await };
+            let responses = pin!(raft.stream_append(turn.yield_then_end(append)));
+            Ok(responses.into_future().await.0.unwrap_or(Err(Fatal::Stopped))?)
+        };
+        let response = self.withhold_if_fenced(appending).await?;
+        encode_response(response.map(|result| AppendReply::new(&result, last)))
     }
 
     /// Describes this node's newest snapshot to a peer that needs one to rebuild its state. If

@@ -68,9 +68,21 @@ impl HeartbeatSender {
                 last_contact = Instant::now();
             }
             let is_leader = !matches!(status, LeadershipStatus::Follower);
+            if is_leader {
+                self.update_quorum_round_trip();
+            }
             if is_leader && has_quorum && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
+        }
+    }
+
+    fn update_quorum_round_trip(&self) {
+        if self.network.members_keep_order() {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let voters = metrics.membership_config.membership().get_joint_config();
+            self.network.round_trips.update_quorum(metrics.id, voters);
         }
     }
 

@@ -12,6 +12,7 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::consensus::append_order::AppendPosition;
 use crate::fencing::promises::PeerPromises;
 use crate::storage::raft_format::{self, EncodedEntry, RaftValue};
 use crate::types::{Entry, LogId, SnapshotMeta, TypeConfig, Vote};
@@ -39,6 +40,8 @@ pub(crate) enum RaftMessage {
     SnapshotPart(SnapshotPart),
     /// Asks the leader to confirm its leadership with a quorum.
     LeaderConfirmation,
+    /// An `Append` that may overlap others. It is sent only from state format 7 on.
+    OrderedAppend(AppendPosition, AppendRpc),
 }
 
 /// Raft's `AppendEntries` request.

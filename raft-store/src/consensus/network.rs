@@ -12,7 +12,7 @@ use bytes::Bytes;
 use model_types::NodeId;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -23,10 +23,13 @@ use tokio::time::Instant;
 use transport::{CallError, Channel, NotSent, PeerRejection, Peers, UploadTimeouts};
 
 use crate::config::AddressBook;
+use crate::consensus::append_order::AppendPosition;
+use crate::consensus::append_window::stream_appends;
 use crate::consensus::messages::{
     AppendReply, RaftMessage, SnapshotHeader, SnapshotReply, TransferRejection, VoteReply,
 };
 use crate::consensus::piggyback;
+use crate::consensus::round_trips::RoundTrips;
 use crate::consensus::successor::TransferTarget;
 use crate::disk_budget::{DiskBudget, DiskStatus};
 use crate::fencing::durable_state::DurableState;
@@ -36,10 +39,11 @@ use crate::fencing::promises::PromiseTracker;
 use crate::fencing::validation::check_term;
 use crate::metrics::{FENCED_MEMBERS, SNAPSHOT_SENDS};
 use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile, processing_time_max};
+use crate::state::StateReader;
 use crate::storage::codec::{decode, encode};
 use crate::storage::files::FileReader;
 use crate::storage::files::run_blocking;
-use crate::types::{TypeConfig, Vote};
+use crate::types::{LogId, TypeConfig, Vote};
 
 /// The minimum timeout for an `AppendEntries` RPC that carries entries or goes to a standby.
 /// openraft's own timeout is one heartbeat interval, so RPCs to a distant standby or a follower
@@ -72,9 +76,19 @@ pub(crate) struct RaftTransport {
     /// Set while this node is a leader that cannot reach a quorum. No heartbeats are sent, so that
     /// followers can elect another leader.
     pub(crate) heartbeats_paused: Arc<AtomicBool>,
+    pub(crate) state: StateReader,
+    pub(crate) round_trips: Arc<RoundTrips>,
+    /// How many sequences of overlapping requests this node has started.
+    pub(crate) sequences: Arc<AtomicU64>,
 }
 
 impl RaftTransport {
+    /// Whether every member's release handles overlapping requests in order.
+    pub(crate) fn members_keep_order(&self) -> bool {
+        let cluster = self.state.read(|view| model::view::cluster(view));
+        cluster.ok().flatten().is_some_and(|cluster| cluster.format >= model::FORMAT_7)
+    }
+
     /// Requests a member's disk status. Returns `None` if the call fails or the member's release
     /// does not support it.
     pub(crate) async fn request_disk_status(
@@ -121,7 +135,19 @@ impl RaftNetworkFactory<TypeConfig> for RaftTransport {
     }
 }
 
-type CallResult<T> = Result<T, RPCError<TypeConfig>>;
+pub(super) type CallResult<T> = Result<T, RPCError<TypeConfig>>;
+
+/// What the leader must remember of an `AppendEntries` request to handle its response.
+#[derive(Clone, Copy)]
+pub(super) struct SentAppend {
+    vote: Vote,
+    previous: Option<LogId>,
+    pub(super) last: Option<LogId>,
+    committed: Option<LogId>,
+    /// The size of the request if it has entries, otherwise 0.
+    pub(super) bytes: usize,
+    time_limit: Duration,
+}
 
 impl RaftClient {
     async fn call<T: DeserializeOwned>(
@@ -134,9 +160,16 @@ impl RaftClient {
         if !matches!(message, RaftMessage::TransferLeader(_)) {
             self.check_not_fenced()?;
         }
+        self.call_encoded(encode(message).into(), time_limit).await
+    }
+
+    async fn call_encoded<T: DeserializeOwned>(
+        &self,
+        request: Bytes,
+        time_limit: Duration,
+    ) -> CallResult<T> {
         let deadline = Instant::now() + time_limit;
         let address = self.address()?;
-        let request = Bytes::from(encode(message));
         let called =
             self.network.peers.call(self.target, &address, Channel::Raft, request, deadline);
         let response = called.await.map_err(|error| {
@@ -148,6 +181,118 @@ impl RaftClient {
         // An undecodable response means that the peer runs another version. `Unreachable` makes
         // openraft back off before retrying.
         decode(&response).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+    }
+
+    /// The member's round trip, if requests to it may overlap.
+    pub(super) fn round_trip_for_pipelining(&self) -> Option<Duration> {
+        let round_trip = self.network.round_trips.of_distant(self.target);
+        round_trip.filter(|_| self.network.members_keep_order())
+    }
+
+    pub(super) fn new_sequence(&self) -> AppendPosition {
+        AppendPosition {
+            sequence: self.network.sequences.fetch_add(1, Ordering::Relaxed),
+            offset: 0,
+        }
+    }
+
+    /// Checks that an `AppendEntries` request may be sent, and encodes it.
+    pub(super) async fn prepare_append(
+        &self,
+        mut request: AppendEntriesRequest<TypeConfig>,
+        position: Option<AppendPosition>,
+        time_limit: Duration,
+    ) -> CallResult<(SentAppend, Bytes)> {
+        if request.entries.is_empty() && self.network.heartbeats_paused.load(Ordering::Relaxed) {
+            let description =
+                AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
+            return Err(Unreachable::new(&description).into());
+        }
+        self.check_not_blocked(time_limit).await?;
+        let min_index = self.network.min_send_index.load(Ordering::Relaxed);
+        if request.entries.last().is_some_and(|last| last.log_id.index() < min_index) {
+            // This follower still needs entries that are about to be purged. Fail the RPC, so that
+            // openraft restarts replication to it and sends a snapshot instead.
+            tracing::warn!(
+                node = self.target,
+                "a member replicates too slowly: sending a snapshot instead"
+            );
+            let description = AnyError::error("these entries are about to be purged");
+            return Err(NetworkError::new(&description).into());
+        }
+        let is_standby = || self.network.addresses.is_standby(NodeId(self.target));
+        let time_limit = if request.entries.is_empty() && position.is_none() && !is_standby() {
+            time_limit
+        } else {
+            // A request that overlaps another may wait for that one's sync before its own.
+            let syncs = if position.is_some_and(|position| position.offset > 0) { 2 } else { 1 };
+            time_limit.max(APPEND_TIMEOUT_MIN) * syncs
+        };
+        // Cap the commit index at this node's durable index, because followers take it as proof
+        // that this node has those entries on disk.
+        request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
+        let has_entries = !request.entries.is_empty();
+        let sent = SentAppend {
+            vote: request.vote,
+            previous: request.prev_log_id,
+            last: request.last_log_id(),
+            committed: request.leader_commit,
+            bytes: 0,
+            time_limit,
+        };
+        let message = encode(&match position {
+            Some(position) => RaftMessage::OrderedAppend(position, request.into()),
+            None => RaftMessage::Append(request.into()),
+        });
+        let bytes = if has_entries { message.len() } else { 0 };
+        Ok((SentAppend { bytes, ..sent }, message.into()))
+    }
+
+    pub(super) async fn send_append(
+        &self,
+        sent: &SentAppend,
+        message: Bytes,
+    ) -> CallResult<AppendReply> {
+        self.check_not_fenced()?;
+        let started = Instant::now();
+        let reply = self.call_encoded(message, sent.time_limit).await?;
+        if sent.bytes == 0 {
+            self.network.round_trips.record(self.target, started.elapsed());
+        }
+        Ok(reply)
+    }
+
+    /// Records what the member has promised. Responses must come in the order of their requests.
+    pub(super) fn finish_append(
+        &self,
+        sent: &SentAppend,
+        reply: AppendReply,
+    ) -> CallResult<AppendResult<TypeConfig>> {
+        let SentAppend { vote, previous, last, committed, .. } = *sent;
+        let response = reply.into_result(previous, last).ok_or_else(|| {
+            Unreachable::new(&AnyError::error("the follower's response does not fit the request"))
+        })?;
+        let promises = &self.network.promises;
+        let node = NodeId(self.target);
+        match &response {
+            Ok(matched) => promises.record_ack(node, &vote, *matched, committed),
+            Err(AppendError::Conflict { log_id, .. })
+                if !promises.may_lack(node, &vote, log_id) =>
+            {
+                promises.block(node);
+                FENCED_MEMBERS.inc();
+                tracing::error!(
+                    %node,
+                    name = self.network.addresses.label(node).name,
+                    index = log_id.index(),
+                    "a member lacks an entry that it had acknowledged: ignoring its responses"
+                );
+                return Err(self.lost_entries());
+            }
+            Err(AppendError::Conflict { .. }) => {}
+            Err(AppendError::HigherVote(peer_vote)) => self.validate_term(peer_vote, &vote)?,
+        }
+        Ok(response)
     }
 
     /// Fails if the target is blocked because it has lost log entries that it acknowledged.
@@ -210,65 +355,11 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
 
     async fn append_entries(
         &mut self,
-        mut request: AppendEntriesRequest<TypeConfig>,
+        request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<AppendResult<TypeConfig>> {
-        if request.entries.is_empty() && self.network.heartbeats_paused.load(Ordering::Relaxed) {
-            let description =
-                AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
-            return Err(Unreachable::new(&description).into());
-        }
-        self.check_not_blocked(option.hard_ttl()).await?;
-        let min_index = self.network.min_send_index.load(Ordering::Relaxed);
-        if request.entries.last().is_some_and(|last| last.log_id.index() < min_index) {
-            // This follower still needs entries that are about to be purged. Fail the RPC, so that
-            // openraft restarts replication to it and sends a snapshot instead.
-            tracing::warn!(
-                node = self.target,
-                "a member replicates too slowly: sending a snapshot instead"
-            );
-            let description = AnyError::error("these entries are about to be purged");
-            return Err(NetworkError::new(&description).into());
-        }
-        let is_standby = || self.network.addresses.is_standby(NodeId(self.target));
-        let time_limit = if request.entries.is_empty() && !is_standby() {
-            option.hard_ttl()
-        } else {
-            option.hard_ttl().max(APPEND_TIMEOUT_MIN)
-        };
-        // Cap the commit index at this node's durable index, because followers take it as proof
-        // that this node has those entries on disk.
-        request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
-        let vote = request.vote;
-        let prev_log_id = request.prev_log_id;
-        let committed = request.leader_commit;
-        let last = request.last_log_id();
-        let reply: AppendReply =
-            self.call(&RaftMessage::Append(request.into()), time_limit).await?;
-        let response = reply.into_result(prev_log_id, last).ok_or_else(|| {
-            Unreachable::new(&AnyError::error("the follower's response does not fit the request"))
-        })?;
-        let promises = &self.network.promises;
-        let node = NodeId(self.target);
-        match &response {
-            Ok(matched) => promises.record_ack(node, &vote, *matched, committed),
-            Err(AppendError::Conflict { log_id, .. })
-                if !promises.may_lack(node, &vote, log_id) =>
-            {
-                promises.block(node);
-                FENCED_MEMBERS.inc();
-                tracing::error!(
-                    %node,
-                    name = self.network.addresses.label(node).name,
-                    index = log_id.index(),
-                    "a member lacks an entry that it had acknowledged: ignoring its responses"
-                );
-                return Err(self.lost_entries());
-            }
-            Err(AppendError::Conflict { .. }) => {}
-            Err(AppendError::HigherVote(peer_vote)) => self.validate_term(peer_vote, &vote)?,
-        }
-        Ok(response)
+        let (sent, message) = self.prepare_append(request, None, option.hard_ttl()).await?;
+        self.finish_append(&sent, self.send_append(&sent, message).await?)
     }
 
     fn stream_append<S>(
@@ -282,7 +373,10 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             + Unpin
             + 'static,
     {
-        stream_append_sequential(self, Box::pin(piggyback::coalesce_commits(input)), option)
+        let requests = Box::pin(piggyback::coalesce_commits(input));
+        let responses: BoxStream<'_, _> =
+            Box::pin(stream_appends(self, requests, option.hard_ttl()));
+        Box::pin(std::future::ready(Ok(responses)))
     }
 
     async fn vote(

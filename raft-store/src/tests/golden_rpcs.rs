@@ -34,11 +34,11 @@ fn raft_messages_match_the_golden_file() {
     suite.message::<RaftMessage>("request");
     assert_eq!(
         golden::variant_count::<RaftMessage>(),
-        10,
+        11,
         "add the response of the new request below"
     );
-    // Two responses need no sample below: the pre-vote response has the same type as the vote
-    // response, and snapshot chunks are returned as raw bytes.
+    // Three responses need no sample below: a pre-vote and an ordered append have the response of
+    // a vote and an append, and snapshot chunks are returned as raw bytes.
     suite.message::<AppendReply>("append.response");
     suite.message::<VoteReply>("vote.response");
     suite.message::<Result<(), TransferRejection>>("transfer_leader.response");

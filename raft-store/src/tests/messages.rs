@@ -11,6 +11,7 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, V
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::consensus::append_order::AppendPosition;
 use crate::consensus::messages::{
     AppendReply, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
     SnapshotReply, VoteReply,
@@ -64,7 +65,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
     };
     let transfer = TransferLeaderRequest::new(vote(), 3, last());
     let all = vec![
-        RaftMessage::Append(append.into()),
+        RaftMessage::Append(append.clone().into()),
         RaftMessage::Vote(vote_request(false).into()),
         RaftMessage::Vote(vote_request(true).into()),
         RaftMessage::PreVote(vote_request(false).into()),
@@ -75,6 +76,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
         RaftMessage::SnapshotOffer,
         RaftMessage::SnapshotPart(SnapshotPart { snapshot: last(), offset: 1 << 20 }),
         RaftMessage::LeaderConfirmation,
+        RaftMessage::OrderedAppend(AppendPosition { sequence: 300, offset: 2 }, append.into()),
     ];
     // This match is exhaustive so that a new variant fails to compile here. Add a sample for it
     // above.
@@ -91,6 +93,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
             RaftMessage::SnapshotOffer => "offer",
             RaftMessage::SnapshotPart(_) => "part",
             RaftMessage::LeaderConfirmation => "leads",
+            RaftMessage::OrderedAppend(..) => "ordered-append",
         };
         (name, message)
     };

@@ -11,6 +11,7 @@ mod golden_rpcs;
 mod in_memory;
 mod liveness;
 mod messages;
+mod pipelining;
 mod promises;
 mod recovery;
 mod restarts;

@@ -35,12 +35,17 @@ pub(super) struct TestCluster {
     /// The simulated round-trip time to each node, in milliseconds.
     round_trips: BTreeMap<u64, Arc<AtomicU64>>,
     addresses: Arc<TestAddresses>,
+    /// Applies to the nodes that start after it is set.
+    pub(super) extra_delay: ExtraDelay,
     pub(super) adjust: fn(&mut Config),
     disks: BTreeMap<u64, Arc<FakeDisk>>,
     running: BTreeMap<u64, RunningNode>,
     /// If set, nodes connect through this in-memory network instead of TCP.
     memory: Option<MemoryNetwork>,
 }
+
+/// Returns how much later than usual a request arrives.
+type ExtraDelay = Arc<dyn Fn(&Bytes) -> Duration + Send + Sync>;
 
 /// A fake disk whose free space the test controls.
 #[derive(Debug)]
@@ -61,6 +66,7 @@ const AMPLE_FREE_BYTES: u64 = 1 << 40;
 struct DelayedHandler {
     handler: RaftHandler,
     round_trip: Arc<AtomicU64>,
+    extra_delay: ExtraDelay,
 }
 
 impl Service for DelayedHandler {
@@ -72,7 +78,7 @@ impl Service for DelayedHandler {
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         let one_way = Duration::from_millis(self.round_trip.load(Ordering::Relaxed) / 2);
         Box::pin(async move {
-            tokio::time::sleep(one_way).await;
+            tokio::time::sleep(one_way + (self.extra_delay)(&request)).await;
             let response = self.handler.call(from, channel, request).await;
             tokio::time::sleep(one_way).await;
             response
@@ -152,6 +158,7 @@ impl TestCluster {
             rosters,
             round_trips: (1..=nodes).map(|node| (node, Arc::default())).collect(),
             addresses: Arc::default(),
+            extra_delay: Arc::new(|_| Duration::ZERO),
             adjust: |_| {},
             disks: (1..=nodes)
                 .map(|node| (node, Arc::new(FakeDisk(AMPLE_FREE_BYTES.into()))))
@@ -305,7 +312,9 @@ impl TestCluster {
     ) -> Result<(Replica, RecoveryReport), OpenError> {
         let stop = CancellationToken::new();
         let round_trip = Arc::clone(&self.round_trips[&node]);
-        let service = Arc::new(DelayedHandler { handler: recovered.handler(), round_trip });
+        let extra_delay = Arc::clone(&self.extra_delay);
+        let service =
+            Arc::new(DelayedHandler { handler: recovered.handler(), round_trip, extra_delay });
         let runtime = recovered.runtime();
         let stopped = stop.clone();
         let (address, served) = if let Some(memory) = &self.memory {
