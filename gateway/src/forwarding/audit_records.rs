@@ -7,6 +7,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use model::{AuditedOperation, ReadSet};
@@ -15,8 +16,8 @@ use pipeline::{
     AuditRecord, FollowerRecords, REMOTE_COMMIT_TIMEOUT, RemoteCommitter, RemoteVerdict,
 };
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, timeout};
 
 use crate::forwarding::encoding::{DecodeError, Decoder, encode, encode_with};
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
@@ -29,6 +30,13 @@ pub const AUDIT_RECORDS_PREFIX: u8 = 6;
 /// A follower appends this byte to its audit records, to show that it checks the effects of
 /// requests. Followers of release 0.3 do not send it, and leaders of that release ignore it.
 const GUARDS_VERSION: u8 = 1;
+
+/// While this many messages await their verdicts, the next one collects records. The leader's cost
+/// for a message is that of many records.
+const MESSAGES_IN_FLIGHT: usize = 2;
+/// How long a message collects records at most. Without this limit, each record would wait for part
+/// of another round trip to a distant leader.
+const COLLECTION_TIME_MAX: Duration = Duration::from_millis(2);
 
 /// The records of one caller that share a read set. A message is a list of groups, and its response
 /// has one verdict for each entry, in order.
@@ -48,12 +56,13 @@ struct QueuedRecord {
     reply: oneshot::Sender<RemoteVerdict>,
 }
 
-/// Sends a follower's audit records to the leader. Records that are ready at the same time share a
-/// message.
+/// Sends a follower's audit records to the leader. The busier the follower is, the more records
+/// share a message.
 pub(crate) struct RecordSender {
     forwarder: Arc<dyn Forwarder>,
     /// The records for each leader. A task is about to send every list in this map.
     queues: Mutex<BTreeMap<NodeId, Vec<QueuedRecord>>>,
+    in_flight: Semaphore,
 }
 
 /// One request's access to the [`RecordSender`].
@@ -66,7 +75,7 @@ struct RequestCommitter {
 
 impl RecordSender {
     pub(crate) fn new(forwarder: Arc<dyn Forwarder>) -> Self {
-        Self { forwarder, queues: Mutex::default() }
+        Self { forwarder, queues: Mutex::default(), in_flight: Semaphore::new(MESSAGES_IN_FLIGHT) }
     }
 
     /// Returns the handle through which `request` has its record committed by `leader`.
@@ -92,6 +101,7 @@ impl RecordSender {
     }
 
     async fn send_queue(self: Arc<Self>, leader: NodeId) {
+        let _in_flight = timeout(COLLECTION_TIME_MAX, self.in_flight.acquire()).await;
         // Let the requests that can run now add their records first. On an idle node there are none.
         tokio::task::yield_now().await;
         let queued = self.queues().remove(&leader).unwrap_or_default();

@@ -1,28 +1,41 @@
 //! Group commit: decides which audit records go into the next Raft entry.
 //!
 //! A record is proposed at once if no batch is being committed. Records that arrive during a commit
-//! form the next batch, so batches grow with the load and no request waits for a timer
-//! (docs/internals/adr/0032-group-commit.md).
+//! form the next batch, so batches grow with the load and no request waits for a timer. If the quorum
+//! is distant, batches overlap instead (docs/internals/adr/0032-group-commit.md).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use foldhash::fast::RandomState;
 use model::{AuditedOperation, ReadSet, ReadSetEntry, Uses};
 use model_types::OperationId;
+use tokio::time::Instant;
 
 const RECORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 128 << 10;
 const UNDELIVERED_MAX: usize = 256;
-/// Full batches may overlap, so that the round trip between distant nodes does not limit the
-/// throughput.
+/// Full batches always overlap, so that the time of a commit does not limit the throughput.
 const IN_FLIGHT_MAX: usize = 4;
+/// How many batches start during one round trip to a distant quorum. A record waits for half of their
+/// interval on average, and more batches would cost more CPU time on every node.
+const BATCHES_PER_ROUND_TRIP: u32 = 8;
+const PIPELINED_IN_FLIGHT_MAX: usize = 2 * BATCHES_PER_ROUND_TRIP as usize;
 
 /// The audit record of one request, and the state that its authorization depends on.
 #[derive(Clone, Debug)]
 pub struct AuditRecord {
     pub read_set: Arc<ReadSet>,
     pub entry: AuditedOperation,
+}
+
+/// A batch that has been taken from the queue, and must be passed to [`BatchQueue::complete`].
+#[derive(Debug)]
+pub(crate) struct Batch<W> {
+    pub(crate) number: u64,
+    pub(crate) uses: Uses,
+    pub(crate) waiters: Vec<W>,
 }
 
 /// The leader's queue of audit records that are waiting to be committed in one Raft term. `W` is
@@ -40,9 +53,13 @@ pub(crate) struct BatchQueue<W> {
     /// Audit leaves that record a success, but whose request was cancelled before it got the
     /// result.
     pub(crate) undelivered: Vec<u64>,
-    /// One item for each batch of audit records that is proposed but not yet applied. The item is
-    /// the value that the `applied` field, an audit log index, had when the batch was formed.
-    pub(crate) in_flight: VecDeque<u64>,
+    /// The batches that are proposed but not yet applied, by number. Each has the value of `applied`
+    /// from when it was formed, which none of its leaves can precede.
+    pub(crate) in_flight: BTreeMap<u64, u64>,
+    next_number: u64,
+    /// The round trip to the quorum, if entries are pipelined to it.
+    pub(crate) round_trip: Option<Duration>,
+    previous_start: Instant,
     /// The index of the first audit leaf of the most recently applied batch.
     applied: u64,
     /// Whether a task has been started that will call [`Self::take_batch`].
@@ -59,7 +76,10 @@ impl<W> BatchQueue<W> {
             read_sets: BTreeSet::new(),
             active_attempts: HashMap::default(),
             undelivered: Vec::new(),
-            in_flight: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            next_number: 0,
+            round_trip: None,
+            previous_start: Instant::now(),
             applied: 0,
             is_claimed: false,
             previous_len: 0,
@@ -93,23 +113,36 @@ impl<W> BatchQueue<W> {
         self.previous_len > 1 || self.pending.len() > 1
     }
 
+    /// When the claimed batch should be taken, if not at once.
+    pub(crate) fn delay_until(&self) -> Option<Instant> {
+        let start = self.previous_start + self.round_trip? / BATCHES_PER_ROUND_TRIP;
+        let may_grow = !self.in_flight.is_empty() && self.pending.len() < RECORDS_MAX;
+        (may_grow && start > Instant::now()).then_some(start)
+    }
+
     fn can_propose(&self) -> bool {
         match self.in_flight.len() {
             0 => !self.pending.is_empty() || !self.undelivered.is_empty(),
-            IN_FLIGHT_MAX.. => false,
-            _ => self.pending.len() >= RECORDS_MAX,
+            batches if self.round_trip.is_some() => {
+                batches < PIPELINED_IN_FLIGHT_MAX && !self.pending.is_empty()
+            }
+            batches => batches < IN_FLIGHT_MAX && self.pending.len() >= RECORDS_MAX,
         }
     }
 
     /// Forms the claimed batch. Returns `None` if its requests have been cancelled meanwhile.
-    pub(crate) fn take_batch(&mut self) -> Option<(Uses, Vec<W>)> {
+    pub(crate) fn take_batch(&mut self) -> Option<Batch<W>> {
         self.is_claimed = false;
         if !self.can_propose() {
             return None;
         }
-        self.in_flight.push_back(self.applied);
+        let number = self.next_number;
+        self.next_number += 1;
+        self.previous_start = Instant::now();
+        let answered = self.in_flight.values().next().copied().unwrap_or(self.applied);
+        self.in_flight.insert(number, self.applied);
         let lost = self.undelivered.drain(..self.undelivered.len().min(UNDELIVERED_MAX)).collect();
-        let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
+        let mut batch = Uses { answered, lost, ..Uses::default() };
         let count = self.pending.len().min(RECORDS_MAX);
         batch.uses.reserve_exact(count);
         let mut positions = BTreeMap::new();
@@ -132,13 +165,13 @@ impl<W> BatchQueue<W> {
         self.read_sets.clear();
         batch.bases = read_sets.into_iter().map(Arc::unwrap_or_clone).collect();
         self.previous_len = waiters.len();
-        Some((batch, waiters))
+        Some(Batch { number, uses: batch, waiters })
     }
 
-    /// Marks the oldest batch in flight as finished. `first` is the index of its first audit leaf,
-    /// if the batch was applied.
-    pub(crate) fn complete(&mut self, first: Option<u64>) {
-        self.in_flight.pop_front();
+    /// Marks a batch as finished, which can happen in any order. `first` is the index of its first
+    /// audit leaf, if the batch was applied.
+    pub(crate) fn complete(&mut self, number: u64, first: Option<u64>) {
+        self.in_flight.remove(&number);
         self.applied = self.applied.max(first.unwrap_or(0));
     }
 }
@@ -211,7 +244,7 @@ pub(crate) mod tests {
 
     /// Claims and takes a batch, and returns its numbers of records and of distinct read sets.
     fn next_batch(queue: &mut BatchQueue<()>) -> Option<(usize, usize)> {
-        let (batch, _) = queue.claim_batch().then(|| queue.take_batch())??;
+        let batch = queue.claim_batch().then(|| queue.take_batch())??.uses;
         Some((batch.uses.len(), batch.bases.len()))
     }
 
@@ -223,9 +256,9 @@ pub(crate) mod tests {
         assert_eq!(next_batch(&mut queue), Some((1, 1)));
         push_records(&mut queue, 5);
         assert_eq!(next_batch(&mut queue), None);
-        queue.complete(Some(7));
+        queue.complete(0, Some(7));
         assert_eq!(next_batch(&mut queue), Some((5, 1)));
-        queue.complete(Some(8));
+        queue.complete(1, Some(8));
         assert_eq!(next_batch(&mut queue), None);
     }
 
@@ -236,7 +269,7 @@ pub(crate) mod tests {
         assert!(queue.claim_batch());
         push_records(&mut queue, 2);
         assert!(!queue.claim_batch());
-        assert_eq!(queue.take_batch().unwrap().0.uses.len(), 3);
+        assert_eq!(queue.take_batch().unwrap().uses.uses.len(), 3);
     }
 
     #[test]
@@ -247,10 +280,44 @@ pub(crate) mod tests {
             assert_eq!(next_batch(&mut queue), Some((RECORDS_MAX, 1)));
         }
         assert_eq!(next_batch(&mut queue), None);
-        queue.complete(Some(1));
+        queue.complete(0, Some(1));
         assert_eq!(next_batch(&mut queue), Some((RECORDS_MAX, 1)));
-        queue.complete(Some(2));
+        queue.complete(1, Some(2));
         assert_eq!(next_batch(&mut queue), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_to_a_distant_quorum_overlap_at_intervals() {
+        let mut queue = BatchQueue::new(1);
+        queue.round_trip = Some(Duration::from_millis(40));
+        push_records(&mut queue, 1);
+        assert_eq!(queue.delay_until(), None, "an idle leader does not wait");
+        for _ in 0..PIPELINED_IN_FLIGHT_MAX {
+            assert_eq!(next_batch(&mut queue), Some((1, 1)));
+            push_records(&mut queue, 1);
+            assert_eq!(queue.delay_until(), Some(Instant::now() + Duration::from_millis(5)));
+        }
+        assert_eq!(next_batch(&mut queue), None);
+        push_records(&mut queue, RECORDS_MAX);
+        assert_eq!(queue.delay_until(), None, "a full batch does not wait");
+    }
+
+    #[test]
+    fn the_leaves_of_an_unfinished_batch_never_count_as_answered() {
+        let mut queue = BatchQueue::new(1);
+        queue.round_trip = Some(Duration::from_millis(40));
+        let start = |queue: &mut BatchQueue<()>| {
+            push_records(queue, 1);
+            queue.take_batch().unwrap().uses.answered
+        };
+        start(&mut queue);
+        // Batch 0 has leaf 10, but is the last to finish.
+        for (number, leaf) in [(1, 11), (2, 12), (3, 13)] {
+            assert_eq!(start(&mut queue), 0);
+            queue.complete(number, Some(leaf));
+        }
+        queue.complete(0, Some(10));
+        assert_eq!(start(&mut queue), 13);
     }
 
     #[test]

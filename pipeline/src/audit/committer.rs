@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use merkle_log::Leaf;
 use model::{
     CLOCK_JUMP_MAX, Command, CommitVerdict, CommitVerdicts, IntendedOutcome, Principal, ReceiptOf,
@@ -13,9 +14,9 @@ use model_types::{NodeId, OperationId, Time};
 use raft_store::Replica;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::audit::batch::{AuditRecord, BatchQueue};
+use crate::audit::batch::{AuditRecord, Batch, BatchQueue};
 use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
 use crate::{Environment, Error, LogTime};
@@ -128,6 +129,58 @@ impl AuditCommitter {
             .unwrap_or(Err(Error::OutcomeUnknown))
     }
 
+    /// Like [`Self::commit`] for each of `records`. Those of new operations share one lock, one timer
+    /// and one wakeup, and only retries take the longer path.
+    pub(crate) async fn commit_all(
+        self: &Arc<Self>,
+        term: u64,
+        records: Vec<AuditRecord>,
+        deadline: Instant,
+    ) -> Vec<CommitResult> {
+        let mut results = vec![Err(Error::OutcomeUnknown); records.len()];
+        let mut queued = Vec::with_capacity(records.len());
+        let mut others = Vec::new();
+        match self.check_disk_space().and_then(|()| self.queue_for_term(term)) {
+            Ok(mut queue) => {
+                for (at, record) in records.into_iter().enumerate() {
+                    if queue.pending.len() < CAPACITY_UNITS && self.is_new(&queue, &record) {
+                        let returns_result = record.entry.intent == IntendedOutcome::Release;
+                        let receiver = queue.push_attempt(record, returns_result);
+                        queued.push((
+                            at,
+                            DeliveryGuard { committer: self, returns_result, receiver },
+                        ));
+                    } else {
+                        others.push(async move { (at, self.commit(term, record, deadline).await) });
+                    }
+                }
+                self.start_batch_if_ready(queue);
+            }
+            Err(error) => return vec![Err(error); results.len()],
+        }
+        let deadline = deadline.min(Instant::now() + COMMIT_TIMEOUT);
+        for (at, result) in join_all(others).await {
+            results[at] = result;
+        }
+        let receiving = async {
+            for (at, undelivered) in &mut queued {
+                if let Ok(result) = (&mut undelivered.receiver).await {
+                    results[*at] = result;
+                }
+            }
+        };
+        // After a timeout, the remaining outcomes stay unknown.
+        let _ = timeout_at(deadline, receiving).await;
+        results
+    }
+
+    /// Whether no other attempt of the record's operation is queued or in the audit log.
+    fn is_new(&self, queue: &BatchQueue<Waiter>, AuditRecord { entry, .. }: &AuditRecord) -> bool {
+        entry.attribution.attempt > 0
+            && !queue.active_attempts.contains_key(&entry.operation)
+            && self.recent.history(entry.operation) == AttemptHistory::default()
+    }
+
     /// Rejects a record before it is queued. If the disks filled up while a batch was in flight,
     /// that batch cannot commit, and a record behind it would wait until it timed out.
     fn check_disk_space(&self) -> Result<(), Error> {
@@ -158,9 +211,7 @@ impl AuditCommitter {
                 }
                 let earlier = history.predecessor(attempt);
                 if active_attempt.is_none() && checked >= earlier {
-                    let (reply, result) = oneshot::channel();
-                    queue.active_attempts.insert(operation, attempt);
-                    queue.push(record, Some(WaitingRequest { operation, returns_result, reply }));
+                    let result = queue.push_attempt(record, returns_result);
                     self.start_batch_if_ready(queue);
                     return Ok(result);
                 }
@@ -226,7 +277,9 @@ impl AuditCommitter {
     }
 
     fn start_batch_if_ready(self: &Arc<Self>, mut queue: MutexGuard<'_, BatchQueue<Waiter>>) {
+        queue.round_trip = self.replica.pipelined_round_trip();
         let is_claimed = queue.claim_batch();
+        let delay_until = is_claimed.then(|| queue.delay_until()).flatten();
         let term = queue.term;
         PENDING.set(queue.pending.len());
         IN_FLIGHT.set(queue.in_flight.len());
@@ -237,8 +290,15 @@ impl AuditCommitter {
         }
         // Commit in a separate task, because the request that triggered the batch may be cancelled.
         let committer = Arc::clone(self);
-        let start = move || committer.replica.runtime().spawn(committer.commit_batch(term));
-        if is_busy {
+        let commit = async move {
+            if let Some(start) = delay_until {
+                sleep_until(start).await;
+            }
+            committer.commit_batch(term).await;
+        };
+        let runtime = self.replica.runtime();
+        let start = move || runtime.spawn(commit);
+        if is_busy && delay_until.is_none() {
             // Let the requests that can run now join the batch. On an idle node, this would only wake
             // another thread.
             self.request_runtime.spawn(async move {
@@ -251,7 +311,7 @@ impl AuditCommitter {
     }
 
     /// Takes the batch that was claimed in `term`, unless a later term has replaced the queue.
-    fn take_batch(self: &Arc<Self>, term: u64) -> Option<(Uses, Vec<Waiter>)> {
+    fn take_batch(self: &Arc<Self>, term: u64) -> Option<Batch<Waiter>> {
         let mut queue = Some(self.queue()).filter(|queue| queue.term == term)?;
         queue.drop_abandoned();
         let batch = queue.take_batch();
@@ -263,7 +323,7 @@ impl AuditCommitter {
     /// rejected batch is not proposed again, because its records could then land in the log after
     /// those of the requests' own retries.
     async fn commit_batch(self: Arc<Self>, term: u64) {
-        let Some((batch, waiters)) = self.take_batch(term) else { return };
+        let Some(Batch { number, uses: batch, waiters }) = self.take_batch(term) else { return };
         let started = Instant::now();
         let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
         if verdicts.is_ok() {
@@ -273,7 +333,7 @@ impl AuditCommitter {
         {
             let mut queue = self.queue();
             if queue.term == term {
-                queue.complete(verdicts.as_ref().ok().map(|verdicts| verdicts.first));
+                queue.complete(number, verdicts.as_ref().ok().map(|verdicts| verdicts.first));
                 for waiting in waiters.iter().flatten() {
                     queue.active_attempts.remove(&waiting.operation);
                 }
@@ -351,6 +411,18 @@ impl AuditCommitter {
 }
 
 impl BatchQueue<Waiter> {
+    fn push_attempt(
+        &mut self,
+        record: AuditRecord,
+        returns_result: bool,
+    ) -> oneshot::Receiver<CommitResult> {
+        let operation = record.entry.operation;
+        let (reply, result) = oneshot::channel();
+        self.active_attempts.insert(operation, record.entry.attribution.attempt);
+        self.push(record, Some(WaitingRequest { operation, returns_result, reply }));
+        result
+    }
+
     /// Drops the audit records of cancelled requests from the front of the queue, where the oldest
     /// requests are. Their callers never got a result, so there is nothing to audit.
     fn drop_abandoned(&mut self) {

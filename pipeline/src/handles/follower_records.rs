@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use model::{AuditedOperation, CommitVerdict, Quotas, ReadSet, view};
 use model_types::{NodeId, ServeOn, Time};
 use raft_store::View;
@@ -43,17 +42,40 @@ impl AuditRecorder {
         groups: Vec<FollowerRecords>,
     ) -> Vec<RemoteVerdict> {
         let deadline = Instant::now() + REMOTE_COMMIT_TIMEOUT;
-        let mut commits = Vec::new();
+        let computed_by = from.to_string();
+        let mut term = None;
+        let mut admitted = Vec::new();
+        let mut records = Vec::new();
         for group in groups {
             let caller = self.verify_caller(&group);
+            let caller = caller.filter(|caller| *term.get_or_insert(caller.term) == caller.term);
             let read_set = Arc::new(group.read_set);
-            for entry in group.entries {
-                let admitted = caller.filter(|caller| self.admit(*caller, from, &read_set, &entry));
-                let record = AuditRecord { read_set: Arc::clone(&read_set), entry };
-                commits.push(self.commit_admitted(admitted, from, record, deadline));
+            for mut entry in group.entries {
+                let is_admitted =
+                    caller.is_some_and(|caller| self.admit(caller, from, &read_set, &entry));
+                admitted.push(is_admitted);
+                if is_admitted {
+                    entry.attribution.details.push(("computed_by".into(), computed_by.clone()));
+                    records.push(AuditRecord { read_set: Arc::clone(&read_set), entry });
+                }
             }
         }
-        join_all(commits).await
+        let results = match term {
+            Some(term) => self.committer.commit_all(term, records, deadline).await,
+            None => Vec::new(),
+        };
+        let mut results = results.into_iter();
+        let verdict = |is_admitted: bool| match is_admitted.then(|| results.next()).flatten() {
+            Some(Ok((verdict, leaf))) => {
+                if verdict == CommitVerdict::Superseded {
+                    SUPERSEDED.inc();
+                }
+                RemoteVerdict::Committed(verdict, leaf)
+            }
+            Some(Err(Error::OutcomeUnknown)) => RemoteVerdict::Unknown,
+            Some(Err(_)) | None => RemoteVerdict::Declined,
+        };
+        admitted.into_iter().map(verdict).collect()
     }
 
     /// Checks that this node can commit for followers, and that the credential belongs to the
@@ -90,26 +112,5 @@ impl AuditRecorder {
             && limited.is_none_or(|(namespace, right)| {
                 self.requests.shared.rates.charge(namespace, quotas, right, now).is_ok()
             })
-    }
-
-    async fn commit_admitted(
-        &self,
-        admitted: Option<VerifiedCaller>,
-        from: NodeId,
-        mut record: AuditRecord,
-        deadline: Instant,
-    ) -> RemoteVerdict {
-        let Some(VerifiedCaller { term, .. }) = admitted else { return RemoteVerdict::Declined };
-        record.entry.attribution.details.push(("computed_by".into(), from.to_string()));
-        match self.committer.commit(term, record, deadline).await {
-            Ok((verdict, leaf)) => {
-                if verdict == CommitVerdict::Superseded {
-                    SUPERSEDED.inc();
-                }
-                RemoteVerdict::Committed(verdict, leaf)
-            }
-            Err(Error::OutcomeUnknown) => RemoteVerdict::Unknown,
-            Err(_) => RemoteVerdict::Declined,
-        }
     }
 }
