@@ -34,6 +34,8 @@ pub struct Config {
     pub snapshot_log_bytes: u64,
     /// The size of sled's cache. sled has been observed to use twice this much memory.
     pub sled_cache_bytes: u64,
+    /// The size of the records in use that are kept in memory. The cache takes up to twice as much.
+    pub record_cache_bytes: usize,
     /// Disk space reserved for critical changes such as revocations. With less free space, only
     /// those changes are accepted; with less than half, none are. Must be at least four times
     /// `segment_bytes`, so that the log never runs out of space.
@@ -87,6 +89,7 @@ impl Config {
             segment_bytes: 64 << 20,
             snapshot_log_bytes: 64 << 20,
             sled_cache_bytes: 32 << 20,
+            record_cache_bytes: 16 << 20,
             reserve_bytes: 512 << 20,
             space: Arc::new(DiskSpace),
             format_max: model::FORMAT,

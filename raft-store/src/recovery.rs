@@ -194,7 +194,8 @@ fn open_store(
     let extra_leaves = if is_behind { ExtraLeaves::Keep } else { ExtraLeaves::Truncate };
     let leaves = LeafStore::open(config, &View::new(&loaded), extra_leaves)
         .map_err(OpenError::io(config.audit_dir()))?;
-    let store = StateStore::new(generations, loaded, leaves, fatal.clone());
+    let store =
+        StateStore::new(generations, loaded, leaves, config.record_cache_bytes, fatal.clone());
     let store = store.map_err(OpenError::io(&config.dir))?;
     snapshots.set_base(store.base());
     Ok(store)

@@ -3,8 +3,6 @@
 //! Every replica applies the same commands in the same order and must end with the same bytes, so
 //! this reads nothing but the command, its index and the records.
 
-use std::collections::BTreeSet;
-
 use model_types::{Revision, Time};
 
 use super::change::Change;
@@ -19,6 +17,7 @@ use super::reject::Reject;
 use super::tables;
 use crate::at;
 use crate::cluster::FORMAT_OLDEST;
+use crate::operations::ValidatedReads;
 
 /// The maximum size of a state record that contains caller-supplied text. The storage engine works
 /// best with records of up to 4 KiB. The difference leaves room for the record to gain timestamps
@@ -114,7 +113,7 @@ impl ApplyContext<'_> {
         self.check_caller(&command.by)?;
         if let Some(read_set) = command.read_set()
             && let Some(conflict) =
-                read_set.find_conflict(&self.draft, self.now, &mut BTreeSet::new())?
+                read_set.find_conflict(&self.draft, self.now, &mut ValidatedReads::default())?
         {
             return Err(Reject::Superseded(conflict.into()).into());
         }

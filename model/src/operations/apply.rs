@@ -10,7 +10,7 @@ use super::change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses,
 };
 use super::count::BatchUsage;
-use super::read_set::ReadSet;
+use super::read_set::{ReadSet, ValidatedReads};
 use super::read_set_entry::ReadSetEntry;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Reject, StateReadError};
 
@@ -39,14 +39,14 @@ impl ApplyContext<'_> {
         UseChange::Uses(batch): &UseChange,
     ) -> Result<Receipt, ApplyError> {
         self.record_undelivered_results(batch)?;
-        let mut validated = BTreeSet::new();
+        let mut validated = ValidatedReads::default();
         let checked: Vec<_> = batch
             .bases
             .iter()
             .map(|read_set| self.check_read_set(read_set, &mut validated))
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
-        let mut counts = BatchUsage::default();
+        let mut counts = BatchUsage::with_keys(validated.keys);
         let mut verdicts = Vec::with_capacity(batch.uses.len());
         let mut mac_keys = BTreeSet::new();
         let mut xks_keys = BTreeSet::new();
@@ -141,7 +141,7 @@ impl ApplyContext<'_> {
     fn check_read_set<'b>(
         &self,
         read_set: &'b ReadSet,
-        validated: &mut BTreeSet<&'b ReadSetEntry>,
+        validated: &mut ValidatedReads<'b>,
     ) -> Result<ReadSetCheck<'b>, StateReadError> {
         let conflict = read_set.find_conflict(&self.draft, self.now, validated)?;
         let mut checked = ReadSetCheck {

@@ -18,11 +18,17 @@ pub(super) struct BatchUsage {
     usage: BTreeMap<(KeyId, Version), Usage>,
     /// The keys that encrypted or signed data in this batch, whose limits must be checked.
     keys: BTreeMap<KeyId, Option<Key>>,
+    /// Current keys that were already read, so that they need not be read again.
+    known_keys: BTreeMap<KeyId, Key>,
     /// The counter values before the current request, for rollback if it exceeds a limit.
     undo: Vec<((KeyId, Version), Usage)>,
 }
 
 impl BatchUsage {
+    pub(super) fn with_keys(known_keys: BTreeMap<KeyId, Key>) -> Self {
+        Self { known_keys, ..Self::default() }
+    }
+
     /// Adds a request to the usage counters of the keys that it used. If that would exceed a key's
     /// usage limit, no part of the request is counted.
     pub(super) fn count(
@@ -40,7 +46,10 @@ impl BatchUsage {
             }
             let key = match self.keys.entry(used.key) {
                 Entry::Occupied(occupied) => occupied.into_mut(),
-                Entry::Vacant(vacant) => vacant.insert(keys::view::key_by_id(records, used.key)?),
+                Entry::Vacant(vacant) => vacant.insert(match self.known_keys.remove(&used.key) {
+                    Some(key) => Some(key),
+                    None => keys::view::key_by_id(records, used.key)?,
+                }),
             };
             let verdict = key.as_ref().map_or(CommitVerdict::Stands, |key| {
                 check_limits(key, key_total, (used.version, version_total))

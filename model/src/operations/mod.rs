@@ -16,5 +16,6 @@ pub use change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses, VersionUse,
 };
 pub use read_set::ReadSet;
+pub(crate) use read_set::ValidatedReads;
 pub use read_set_entry::{ReadSetEntry, ReadValidation};
 pub use view::{Count, Usage};

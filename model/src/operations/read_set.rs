@@ -1,12 +1,13 @@
 //! Read sets: the records that were read to authorize a request. They are checked again at commit,
 //! as in optimistic concurrency control.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{KeyName, Namespace, Roles, Time};
+use model_types::{KeyId, KeyName, Namespace, Roles, Time};
 use serde::{Deserialize, Serialize};
 
 use super::read_set_entry::ReadSetEntry;
+use crate::keys::{self, Key};
 use crate::machine::{Principal, Records, StateReadError};
 
 /// The caller of a request and all state that its access decision depended on. Operations in a
@@ -26,6 +27,42 @@ pub struct ReadSet {
     pub valid_until: Option<Time>,
 }
 
+/// The read-set entries that were found to be current in one state. The requests of a batch mostly
+/// read the same records.
+#[derive(Default)]
+pub(crate) struct ValidatedReads<'a> {
+    /// The keys are kept, because counting their uses needs them again.
+    pub(super) keys: BTreeMap<KeyId, Key>,
+    others: BTreeSet<&'a ReadSetEntry>,
+}
+
+impl<'a> ValidatedReads<'a> {
+    fn validate(
+        &mut self,
+        entry: &'a ReadSetEntry,
+        records: &dyn Records,
+    ) -> Result<bool, StateReadError> {
+        if let ReadSetEntry::Key { id, namespace, name, revision } = entry {
+            let is_same = |key: &Key| {
+                (key.id, key.revision) == (*id, *revision)
+                    && (&key.namespace, key.name.as_str()) == (namespace, name.as_str())
+            };
+            if self.keys.get(id).is_some_and(is_same) {
+                return Ok(true);
+            }
+            let key = keys::view::key(records, namespace, name)?;
+            let Some(key) = key.filter(|key| (key.id, key.revision) == (*id, *revision)) else {
+                return Ok(false);
+            };
+            self.keys.insert(*id, key);
+        } else if self.others.insert(entry) && !entry.is_current(records)? {
+            self.others.remove(entry);
+            return Ok(false);
+        }
+        Ok(true)
+    }
+}
+
 impl ReadSet {
     /// The approval that the request executes.
     pub(crate) fn approval(&self) -> Option<model_types::ApprovalId> {
@@ -37,21 +74,17 @@ impl ReadSet {
     /// Checks whether any record that was read to authorize a request has changed since. Returns
     /// the kind of the first changed record, `"expired"` if the authorization has expired, or
     /// `None` if it is still valid.
-    ///
-    /// The last argument caches the records already checked, because requests in a batch read
-    /// mostly the same ones.
     pub(crate) fn find_conflict<'a>(
         &'a self,
         records: &dyn Records,
         now: Time,
-        validated: &mut BTreeSet<&'a ReadSetEntry>,
+        validated: &mut ValidatedReads<'a>,
     ) -> Result<Option<&'static str>, StateReadError> {
         if self.valid_until.is_some_and(|end| end <= now) {
             return Ok(Some("expired"));
         }
         for entry in &self.anchors {
-            if validated.insert(entry) && !entry.is_current(records)? {
-                validated.remove(entry);
+            if !validated.validate(entry, records)? {
                 return Ok(Some(entry.kind()));
             }
         }

@@ -284,6 +284,8 @@ fn replica_config(node: &NodeContext, local: &LocalMembership) -> raft_store::Co
         election_min: node.config.raft.election_min,
         election_max: node.config.raft.election_max,
         audit_disk: node.config.audit.dir.clone(),
+        // A key in use has four records. The rest is for callers, and for what all requests read.
+        record_cache_bytes: (4 << 20) + node.config.cache.keys.clamp(10_000, 200_000) * 1_280,
         reserve_bytes: node.config.reserve,
         format_max: node.config.format_max,
         scrub_interval: node.config.scrub_interval,

@@ -27,9 +27,11 @@ impl Memtable {
         match value {
             Some(value) => {
                 self.removed.remove(&name);
-                self.bytes += name.len() + size(&value);
-                if let Some(before) = self.records.insert(name.clone(), value) {
-                    self.bytes -= name.len() + size(&before);
+                self.bytes += size(&value);
+                let name_bytes = name.len();
+                match self.records.insert(name, value) {
+                    Some(before) => self.bytes -= size(&before),
+                    None => self.bytes += name_bytes,
                 }
             }
             None => {

@@ -21,6 +21,7 @@ mod merge;
 mod open_generation;
 mod overlay;
 mod read_check;
+mod record_cache;
 mod run;
 mod scrub_pass;
 mod snapshot_builder;

@@ -46,7 +46,7 @@ pub(crate) struct OpenGeneration {
     pub(crate) meta: StateMeta,
     /// The applied log ID, membership and record digest as last written to sled.
     pub(super) stored_meta: StateMeta,
-    damage: Arc<DamageMonitor>,
+    pub(super) damage: Arc<DamageMonitor>,
 }
 
 #[derive(Debug)]

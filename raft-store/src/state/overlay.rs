@@ -1,8 +1,7 @@
 //! Lets each log entry in a batch see the not yet written changes of earlier entries.
 //!
-//! The underlying store does not change during a batch, so reads from it are cached. Many entries
-//! read the same records, such as the clock, the KEK epoch and the next idempotency record to
-//! expire.
+//! The underlying store does not change during a batch, so its scans are cached. Many entries repeat
+//! the same one, such as that for the next idempotency record to expire.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -14,7 +13,6 @@ use model::{Changes, Record, Records, StateReadError, scan_over};
 pub(crate) struct Overlay<'a, R> {
     base: &'a R,
     changes: Cow<'a, Changes>,
-    get_cache: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
     scan_cache: RefCell<BTreeMap<ScanKey, CachedScan>>,
 }
 
@@ -39,11 +37,15 @@ impl<'a, R: Records> Overlay<'a, R> {
     }
 
     fn with(base: &'a R, changes: Cow<'a, Changes>) -> Self {
-        Self { base, changes, get_cache: RefCell::default(), scan_cache: RefCell::default() }
+        Self { base, changes, scan_cache: RefCell::default() }
     }
 
     pub(super) fn extend(&mut self, changes: Changes) {
-        self.changes.to_mut().extend(changes);
+        if self.changes.is_empty() {
+            self.changes = Cow::Owned(changes);
+        } else {
+            self.changes.to_mut().extend(changes);
+        }
     }
 
     pub(super) fn into_changes(self) -> Changes {
@@ -78,15 +80,7 @@ impl<'a, R: Records> Overlay<'a, R> {
 
 impl<R: Records> Records for Overlay<'_, R> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
-        if let Some(change) = self.changes.get(key) {
-            return Ok(change.clone());
-        }
-        if let Some(known) = self.get_cache.borrow().get(key) {
-            return Ok(known.clone());
-        }
-        let value = self.base.get(key)?;
-        self.get_cache.borrow_mut().insert(key.to_vec(), value.clone());
-        Ok(value)
+        self.changes.get(key).map_or_else(|| self.base.get(key), |change| Ok(change.clone()))
     }
 
     fn scan(

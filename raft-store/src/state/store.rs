@@ -24,6 +24,7 @@ use crate::state::journal::Journal;
 use crate::state::layer::Layer;
 use crate::state::open_generation::{OpenGeneration, PendingRun};
 use crate::state::read_check::ReentrancyGuard;
+use crate::state::record_cache::RecordCache;
 use crate::state::run;
 use crate::state::scrub_pass::ScrubPass;
 use crate::state::view::View;
@@ -89,6 +90,7 @@ pub(crate) struct StateStore {
 #[derive(Debug)]
 struct StoreInner {
     loaded: OpenGeneration,
+    cache: RecordCache,
     /// While the store is switching to a newly built snapshot file, collects the keys written
     /// meanwhile, whose values in that snapshot are outdated. `None` at other times.
     changed_keys: Option<BTreeSet<Vec<u8>>>,
@@ -100,11 +102,13 @@ impl StateStore {
         generations: Generations,
         loaded: OpenGeneration,
         leaves: LeafStore,
+        cache_bytes: usize,
         fatal: FatalSignal,
     ) -> io::Result<Arc<Self>> {
         let durable = AtomicU64::new(loaded.meta.index());
         let durable_generation = Mutex::new(loaded.number);
-        let inner = RwLock::new(StoreInner { loaded, changed_keys: None });
+        let cache = RecordCache::new(cache_bytes);
+        let inner = RwLock::new(StoreInner { loaded, cache, changed_keys: None });
         let store = Arc::new(Self {
             generations,
             inner,
@@ -131,7 +135,7 @@ impl StateStore {
     pub(crate) fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
         let _read_check = ReentrancyGuard::begin(self);
         let inner = self.inner();
-        read_fn(&View::new(&inner.loaded))
+        read_fn(&View::with_cache(&inner.loaded, &inner.cache))
     }
 
     /// Like [`Self::read`], but returns `None` unless the last applied entry is from `term`.
@@ -143,7 +147,7 @@ impl StateStore {
         let _read_check = ReentrancyGuard::begin(self);
         let inner = self.inner();
         let applied = inner.loaded.meta.applied.as_ref();
-        (term_of(applied) == term).then(|| read_fn(&View::new(&inner.loaded)))
+        (term_of(applied) == term).then(|| read_fn(&View::with_cache(&inner.loaded, &inner.cache)))
     }
 
     pub(crate) fn meta(&self) -> StateMeta {
@@ -199,7 +203,9 @@ impl StateStore {
             journal.record(state_meta.index(), &changes);
         }
         let (_, bytes_before) = inner.loaded.runs_and_memtable_bytes();
-        inner.loaded.apply_staged(changes, &staged, state_meta)?;
+        inner.cache.update(&changes);
+        let applied = inner.loaded.apply_staged(changes, &staged, state_meta);
+        applied.inspect_err(|_| inner.cache.clear())?;
         let (_, bytes_after) = inner.loaded.runs_and_memtable_bytes();
         drop(inner);
         if bytes_before < MEMTABLE_BYTES_MAX && bytes_after >= MEMTABLE_BYTES_MAX {
@@ -264,7 +270,9 @@ impl StateStore {
     /// Changes a record without updating the digest, as a failing disk would.
     #[cfg(test)]
     pub(crate) fn corrupt_record(&self) {
-        self.inner_mut().loaded.corrupt_record();
+        let mut inner = self.inner_mut();
+        inner.loaded.corrupt_record();
+        inner.cache.clear();
     }
 
     /// Takes a point-in-time view for building a snapshot. Flushes the memtable first, so that
@@ -298,6 +306,7 @@ impl StateStore {
         if let Some(journal) = self.journal().as_mut() {
             *journal = Journal::new(index);
         }
+        inner.cache.clear();
         let old = std::mem::replace(&mut inner.loaded, loaded);
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);

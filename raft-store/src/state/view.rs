@@ -4,6 +4,7 @@ use model::{NewerFormat, Record, Records, StateReadError};
 use thiserror::Error;
 
 use crate::state::open_generation::OpenGeneration;
+use crate::state::record_cache::RecordCache;
 use crate::storage::state_meta::StateMeta;
 
 /// The state cannot be read because its format is too new or it is corrupt.
@@ -17,11 +18,18 @@ pub(crate) enum FormatCheckError {
 
 /// A consistent view of the records. Holding it blocks the state machine, so keep it only briefly.
 #[derive(Debug)]
-pub struct View<'a>(&'a OpenGeneration);
+pub struct View<'a> {
+    loaded: &'a OpenGeneration,
+    cache: Option<&'a RecordCache>,
+}
 
 impl<'a> View<'a> {
     pub(crate) fn new(loaded: &'a OpenGeneration) -> Self {
-        Self(loaded)
+        Self { loaded, cache: None }
+    }
+
+    pub(super) fn with_cache(loaded: &'a OpenGeneration, cache: &'a RecordCache) -> Self {
+        Self { loaded, cache: Some(cache) }
     }
 
     /// Fails if the state's format version is newer than the given maximum.
@@ -32,18 +40,21 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn meta(&self) -> &StateMeta {
-        &self.0.meta
+        &self.loaded.meta
     }
 
     /// The last applied index.
     pub fn index(&self) -> u64 {
-        self.0.meta.index()
+        self.loaded.meta.index()
     }
 }
 
 impl Records for View<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
-        self.0.get(key)
+        match self.cache {
+            Some(cache) => self.loaded.damage.guard(|| cache.get(key, || self.loaded.get(key))),
+            None => self.loaded.get(key),
+        }
     }
 
     fn scan(
@@ -52,7 +63,7 @@ impl Records for View<'_> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Record>, StateReadError> {
-        self.0.scan(prefix, &scan_start(prefix, after), limit)
+        self.loaded.scan(prefix, &scan_start(prefix, after), limit)
     }
 }
 

@@ -24,6 +24,8 @@ enum Step {
     Commit(Changes),
     /// Takes a point-in-time view, applies these changes, and then builds a snapshot from the view.
     Snapshot(Changes),
+    /// Installs the snapshot of a replica that has also made these changes.
+    Install(Changes),
     Flush,
     Reopen,
     ReopenWithoutIndexes,
@@ -38,12 +40,16 @@ struct StoreFixture {
 impl StoreFixture {
     /// Opens the store, and verifies its digest.
     fn open(dir: &Path) -> Self {
-        let fixture = Self::open_unverified(dir).expect("the data is intact");
+        Self::with_cache(dir, 1 << 20)
+    }
+
+    fn with_cache(dir: &Path, cache_bytes: usize) -> Self {
+        let fixture = Self::open_unverified(dir, cache_bytes).expect("the data is intact");
         assert!(fixture.store.scrub(usize::MAX).expect("the records match the digest"));
         fixture
     }
 
-    fn open_unverified(dir: &Path) -> Result<Self, GenerationError> {
+    fn open_unverified(dir: &Path, cache_bytes: usize) -> Result<Self, GenerationError> {
         let mut config = crate::Config::new(dir, model_types::NodeId(1), CLUSTER, LINEAGE);
         config.sled_cache_bytes = 1 << 20;
         config.startup_check_bytes = 0;
@@ -64,8 +70,8 @@ impl StoreFixture {
             crate::leaves::ExtraLeaves::Truncate,
         )
         .expect("the audit store opens");
-        let store =
-            StateStore::new(generations, loaded, leaves, FatalSignal::new()).expect("a store");
+        let store = StateStore::new(generations, loaded, leaves, cache_bytes, FatalSignal::new())
+            .expect("a store");
         snapshots.set_base(store.base());
         store.generations().damage().start(store.fatal()).expect("write succeeds");
         Ok(Self { store, snapshots, index })
@@ -78,6 +84,25 @@ impl StoreFixture {
         self.store.commit(changes.clone(), state_meta).expect("write succeeds");
     }
 
+    fn install(&mut self, records: &BTreeMap<Vec<u8>, Vec<u8>>) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut other = Self::open(dir.path());
+        other.index = self.index;
+        other.commit(&records.clone().into_iter().map(|(key, value)| (key, Some(value))).collect());
+        let frozen = other.store.freeze().expect("the state freezes");
+        let mut file =
+            build(&other.store, &other.snapshots, &frozen).expect("the snapshot is built");
+        let received = self.snapshots.temporary_path();
+        std::fs::copy(&file.path, &received).expect("copy succeeds");
+        file = self.snapshots.verify(&received).expect("the snapshot is intact");
+        let stored = self.snapshots.add(&file).expect("the snapshot is stored");
+        let loaded = self.store.generations().create_from_snapshot(&stored);
+        self.store.replace(loaded.expect("the snapshot loads")).expect("the state is replaced");
+        self.snapshots.set_base(self.store.base());
+        self.index = other.index;
+        other.close();
+    }
+
     fn close(self) {
         self.store.flush_now().expect("flush succeeds");
         self.store.close();
@@ -86,6 +111,16 @@ impl StoreFixture {
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(1_u8..4, 1..5)
+}
+
+/// Every value of [`key`].
+fn every_key() -> Vec<Vec<u8>> {
+    let mut keys = vec![Vec::new()];
+    for position in 0..40 {
+        let longer = [1, 2, 3].map(|byte| [&keys[position][..], &[byte]].concat());
+        keys.extend(longer);
+    }
+    keys.split_off(1)
 }
 
 fn changes(max_count: usize) -> impl Strategy<Value = Changes> {
@@ -97,6 +132,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         3 => changes(40).prop_map(Step::Commit),
         2 => changes(40).prop_map(Step::Snapshot),
+        1 => changes(40).prop_map(Step::Install),
         2 => Just(Step::Flush),
         1 => Just(Step::Reopen),
         1 => Just(Step::ReopenWithoutIndexes),
@@ -120,9 +156,11 @@ proptest! {
         prefix in prop::collection::vec(1_u8..4, 0..3),
         after in prop::option::of(key()),
         limit in 0_usize..20,
+        // No cache, one that keeps evicting, and one that holds every record.
+        cache_bytes in prop::sample::select(vec![0, 8 << 10, 1 << 20]),
     ) {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut rig = StoreFixture::open(dir.path());
+        let mut rig = StoreFixture::with_cache(dir.path(), cache_bytes);
         let mut model = BTreeMap::new();
         for step in steps {
             match step {
@@ -144,15 +182,19 @@ proptest! {
                         rig.snapshots.set_base(rig.store.base());
                     }
                 }
+                Step::Install(changes) => {
+                    apply_to_model(&mut model, &changes);
+                    rig.install(&model);
+                }
                 Step::Flush => rig.store.flush_now().expect("flush succeeds"),
                 Step::ReopenWithoutIndexes => {
                     rig.close();
                     indexes::remove_all(dir.path());
-                    rig = StoreFixture::open(dir.path());
+                    rig = StoreFixture::with_cache(dir.path(), cache_bytes);
                 }
                 Step::Reopen => {
                     rig.close();
-                    rig = StoreFixture::open(dir.path());
+                    rig = StoreFixture::with_cache(dir.path(), cache_bytes);
                 }
             }
             let after = after.as_deref();
@@ -160,9 +202,9 @@ proptest! {
             prop_assert_eq!(seen, model.scan(&prefix, after, limit).expect("read succeeds"));
             let all = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
             prop_assert_eq!(all, model.clone().into_iter().collect::<Vec<_>>());
-            for key in model.keys() {
-                let seen = rig.store.read(|view| view.get(key)).expect("read succeeds");
-                prop_assert_eq!(seen.as_ref(), model.get(key));
+            for key in every_key() {
+                let seen = rig.store.read(|view| view.get(&key)).expect("read succeeds");
+                prop_assert_eq!(seen.as_ref(), model.get(&key));
             }
         }
         rig.close();

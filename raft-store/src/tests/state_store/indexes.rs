@@ -65,14 +65,14 @@ fn replace_newest_chunk(dir: &Path, with_older: bool) {
 /// Asserts that the store opens without noticing the damage, stops when record `damaged` is read,
 /// and finds the damage at the next startup.
 fn assert_found_in_use(dir: &Path, damaged: u32) {
-    let fixture = StoreFixture::open_unverified(dir).expect("startup reads no chunks");
+    let fixture = StoreFixture::open_unverified(dir, 1 << 20).expect("startup reads no chunks");
     assert_eq!(get(&fixture, REWRITTEN - 1).unwrap(), Some(value_of(2)));
     get(&fixture, damaged).expect_err("the record is neither missing nor older");
     get(&fixture, REWRITTEN - 1).expect_err("all later reads fail");
     let reason = fixture.store.fatal().raised().now_or_never().expect("the replica stops");
     assert!(reason.contains("the state is damaged"), "{reason}");
     fixture.close();
-    assert!(StoreFixture::open_unverified(dir).is_err());
+    assert!(StoreFixture::open_unverified(dir, 1 << 20).is_err());
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn without_an_index_startup_finds_the_damage() {
     let dir = layered_store(0);
     replace_newest_chunk(dir.path(), true);
     remove_all(dir.path());
-    assert!(StoreFixture::open_unverified(dir.path()).is_err());
+    assert!(StoreFixture::open_unverified(dir.path(), 1 << 20).is_err());
 }
 
 #[test]
