@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use chaos_tests::dev_cluster::DevCluster;
-use wire::CreateKey;
+use wire::{CreateKey, ServeOn, SettingsPatch};
 
 use crate::load::{LoadTarget, Request, Workload};
 
@@ -30,6 +30,27 @@ pub fn create(target: &LoadTarget, prefix: &str) -> Workload {
         let key = CreateKey { name: format!("{prefix}-{name}"), ..CreateKey::default() };
         Request::json(&token, "/v1/keys", &key)
     })
+}
+
+/// Changes the setting `serve_on`, and waits until every node knows it.
+pub async fn set_serve_on(cluster: &DevCluster, serve_on: ServeOn) {
+    let client = cluster.client();
+    let others = SettingsPatch::default();
+    client.update_settings_with(&others, serve_on.into()).await.expect("the setting is changed");
+    cluster.await_caught_up().await;
+}
+
+/// Makes the first node the leader, and returns the nodes that then compute operations: the followers
+/// with `any`, and otherwise the leader.
+pub async fn computing_nodes(cluster: &DevCluster, serve_on: ServeOn) -> LoadTarget {
+    cluster.make_leader(0).await;
+    set_serve_on(cluster, serve_on).await;
+    let mut target = target(cluster);
+    let followers = target.addresses.split_off(1);
+    if serve_on == ServeOn::Any {
+        target.addresses = followers;
+    }
+    target
 }
 
 fn address(text: &str) -> SocketAddr {

@@ -13,6 +13,24 @@ fn capacity_reports_its_figures() {
 }
 
 #[test]
+fn growth_reports_its_figures() {
+    let figures =
+        ["any, 7 nodes: rate relative to three", "leader, 5 nodes: rate relative to three"];
+    assert_reports(&mut benchmark("growth"), &figures);
+}
+
+#[test]
+fn keys_in_use_reports_its_figures() {
+    assert_reports(&mut benchmark("keys-in-use"), &["100 keys: rate relative to one key"]);
+}
+
+#[test]
+fn against_previous_reports_its_figures() {
+    let figures = ["256 callers on followers, CPU us on the leader: ratio, control"];
+    assert_reports(&mut benchmark("against-previous"), &figures);
+}
+
+#[test]
 fn kmip_reports_its_figures() {
     assert_reports(&mut benchmark("kmip"), &["Get/s, ratio", "Locate by name: ms"]);
 }

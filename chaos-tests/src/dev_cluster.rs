@@ -103,6 +103,7 @@ impl DevCluster {
             command.args(["--zones", &options.zones.join(",")]);
         }
         command.args(options.arbiter.iter().flat_map(|name| ["--arbiter", name]));
+        command.args(options.standbys.iter().flat_map(|name| ["--standby", name]));
         let dev = spawn(&mut command, &folder.path().join("dev.log"));
         let mut cluster = Self {
             ca: PathBuf::new(),

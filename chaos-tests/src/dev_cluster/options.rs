@@ -13,6 +13,8 @@ pub struct ClusterOptions {
     pub zones: &'static [&'static str],
     /// The name of the node that is the arbiter.
     pub arbiter: Option<&'static str>,
+    /// The names of the nodes that are standbys.
+    pub standbys: &'static [&'static str],
     /// Whether traffic between nodes goes through the fault-injecting proxy.
     pub network: PeerNetwork,
     /// The number of audit records (Merkle tree leaves) in each segment file of the audit log.
@@ -69,6 +71,7 @@ impl Default for ClusterOptions {
             hsm: Hsm::from_environment(),
             zones: &[],
             arbiter: None,
+            standbys: &[],
             network: PeerNetwork::Direct,
             segment_leaves: 1 << 16,
             minting: Minting::Open,

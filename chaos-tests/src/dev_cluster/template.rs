@@ -25,11 +25,20 @@ impl DevCluster {
 /// copy, or `None` if such a cluster is not cached.
 fn archive_for(options: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
-    let ClusterOptions { nodes, hsm, zones, arbiter, network: proxy, segment_leaves, minting } =
-        options;
+    let ClusterOptions {
+        nodes,
+        hsm,
+        zones,
+        arbiter,
+        standbys,
+        network: proxy,
+        segment_leaves,
+        minting,
+    } = options;
     let is_common = *hsm == Hsm::Embedded
         && zones.is_empty()
         && arbiter.is_none()
+        && standbys.is_empty()
         && *proxy == PeerNetwork::Direct
         && *segment_leaves == ClusterOptions::default().segment_leaves;
     is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))

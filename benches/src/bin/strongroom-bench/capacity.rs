@@ -7,13 +7,13 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::cluster::{env_or, target};
+use benches::cluster::{env_or, set_serve_on, target};
 use benches::load::{LoadTarget, Pacing, RoundResult, Workload};
 use benches::projection::RoleCosts;
 use benches::report::{Spread, micros_per_request, rate, report_thresholds};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use serde_json::{Value, json};
-use wire::{Bytes64, ServeOn, SettingsPatch};
+use wire::{Bytes64, ServeOn};
 
 const CONNECTIONS: usize = 64;
 const FULL_SIZE_ROUNDS: usize = 7;
@@ -71,10 +71,7 @@ async fn measure(
     target: &LoadTarget,
     load: &Workload,
 ) -> RoundResult {
-    let client = cluster.client();
-    let others = SettingsPatch::default();
-    client.update_settings_with(&others, serve_on.into()).await.expect("the setting is changed");
-    cluster.await_caught_up().await;
+    set_serve_on(cluster, serve_on).await;
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
     target.drive(load, Pacing::Closed, CONNECTIONS, duration).await
 }

@@ -4,13 +4,16 @@
 
 mod access_cost;
 mod access_scale;
+mod against_previous;
 mod audit_isolation;
 mod backup_cost;
 mod capacity;
 mod console;
 mod create_rate;
+mod growth;
 mod instructions;
 mod issuing;
+mod keys_in_use;
 mod kmip;
 mod large_backup;
 mod large_node;
@@ -31,13 +34,16 @@ type Benchmark = fn() -> ExitCode;
 const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("access-cost", access_cost::main),
     ("access-scale", access_scale::main),
+    ("against-previous", against_previous::main),
     ("audit-isolation", audit_isolation::main),
     ("backup-cost", backup_cost::main),
     ("capacity", capacity::main),
     ("console", console::main),
     ("create-rate", || exit_code(create_rate::main)),
+    ("growth", growth::main),
     ("instructions", instructions::main),
     ("issuing", issuing::main),
+    ("keys-in-use", keys_in_use::main),
     ("kmip", kmip::main),
     ("large-backup", large_backup::main),
     ("large-node", large_node::main),

@@ -32,8 +32,13 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(25);
 /// For how long the other site receives nothing before the leader's site is lost.
 const LAG: Duration = Duration::from_millis(500);
 /// The name, the pacing and the number of connections of each load.
-const LOADS: [(&str, Pacing, usize); 2] =
-    [("1 caller", Pacing::Closed, 1), ("steady 200/s", Pacing::Open(200), 32)];
+const LOADS: [(&str, Pacing, usize); 3] = [
+    ("1 caller", Pacing::Closed, 1),
+    ("steady 200/s", Pacing::Open(200), 32),
+    ("steady 1,000/s", Pacing::Open(1_000), 128),
+];
+/// The first of the layouts whose quorum spans sites.
+const FIRST_DISTANT: usize = 4;
 const LEADER_SITE: &[usize] = &[0, 1];
 const OTHER_SITE: &[usize] = &[2, 3];
 
@@ -146,7 +151,7 @@ async fn measure_latency(
 }
 
 /// Prints the latencies. The first two subjects are the same, so their ratio shows the noise.
-fn report_latency(names: &[&str], results: &[[Vec<RoundResult>; 2]]) -> Vec<ThresholdResult> {
+fn report_latency(names: &[&str], results: &[[Vec<RoundResult>; 3]]) -> Vec<ThresholdResult> {
     let mut is_within_noise = [true; 2];
     for (load, (load_name, ..)) in LOADS.into_iter().enumerate() {
         for (name, rounds) in names.iter().zip(results) {
@@ -163,7 +168,19 @@ fn report_latency(names: &[&str], results: &[[Vec<RoundResult>; 2]]) -> Vec<Thre
         is_within_noise[0] &= distant.median <= limit;
         is_within_noise[1] &= stopped.median <= limit;
     }
+    let mut is_pipelined = true;
+    for (name, [alone, steady @ ..]) in names.iter().zip(results).skip(FIRST_DISTANT) {
+        for ((load_name, ..), rounds) in LOADS[1..].iter().zip(steady) {
+            let ratio = Spread::from_ratios(rounds, alone, median_ms);
+            println!("FIGURE {name}, {load_name}: relative to 1 caller = {}", ratio.format(2));
+            is_pipelined &= ratio.median <= 1.15;
+        }
+    }
     vec![
+        (
+            "between sites, a steady load takes at most 1.15 times as long as one caller",
+            is_pipelined,
+        ),
         ("a distant standby adds no more latency than the noise", is_within_noise[0]),
         ("a stopped standby adds no more latency than the noise", is_within_noise[1]),
     ]
