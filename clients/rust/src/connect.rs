@@ -18,6 +18,7 @@ use zeroize::Zeroizing;
 use crate::connector::Connector;
 use crate::credential::{Credential, bearer};
 use crate::reloading::{Reloading, credential_file, reloadable};
+use crate::spread::LoadBalancer;
 use crate::{Error, trust};
 
 const DEFAULT_PORT: u16 = 8443;
@@ -40,6 +41,7 @@ pub struct Client {
     /// The index of the node that responded last, which is tried first.
     pub(crate) preferred_node: Arc<AtomicUsize>,
     pub(crate) pinned: Option<usize>,
+    pub(crate) balancer: Option<Arc<LoadBalancer>>,
     pub(crate) headers: HeaderMap,
     pub(crate) namespace: Option<Arc<str>>,
     pub(crate) reason: Option<Arc<str>>,
@@ -103,6 +105,18 @@ impl Client {
             preferred_node: Arc::new(AtomicUsize::new(index % self.nodes.len())),
             ..self.clone()
         }
+    }
+
+    /// Returns a client that spreads cryptographic operations over all addresses. This adds
+    /// capacity if the cluster's `serve_on` setting is `any`. Call it once, and share the result or
+    /// its clones.
+    ///
+    /// Each operation goes to the node with the fewest in flight, and slow nodes get fewer. A node
+    /// that fails is avoided for some seconds, and then tried with one request. New keys, tokens and
+    /// sessions work on every node at once. Other calls stay with the node that responded last.
+    #[must_use]
+    pub fn with_load_balancing(&self) -> Self {
+        Self { balancer: Some(Arc::new(LoadBalancer::new(self.nodes.len()))), ..self.clone() }
     }
 
     /// Returns a client that adds a header to every request, such as `X-Request-Id`, `If-Match` or
@@ -274,6 +288,7 @@ impl Builder {
             nodes: nodes.into(),
             preferred_node: Arc::default(),
             pinned: None,
+            balancer: None,
             headers,
             namespace: None,
             reason: None,

@@ -60,6 +60,10 @@
 //! cluster applies it only once. [`Repeat`] sets whether a request may be retried, and
 //! [`Client::pinned`] makes a single attempt on one node.
 //!
+//! # Load balancing
+//!
+//! [`Client::with_load_balancing`] spreads cryptographic operations over all addresses.
+//!
 //! # Errors
 //!
 //! A rejected request returns an [`Error::Problem`] with a stable [`wire::Code`].
@@ -68,7 +72,7 @@
 //!
 //! # Limitations
 //!
-//! The client does not balance load, cache responses or discover addresses from the cluster. The
+//! The client does not cache responses or discover addresses from the cluster. The
 //! only environment variable that it reads is `SSL_CERT_FILE`.
 
 #![forbid(unsafe_code)]
@@ -85,6 +89,7 @@ mod reloading;
 mod request;
 mod retry;
 mod session;
+mod spread;
 mod trust;
 mod web;
 

@@ -113,6 +113,16 @@ impl Request {
             Repeat::Freely | Repeat::Never => None,
         }
     }
+
+    /// Whether this is a cryptographic operation. Some queries are repeatable `POST` requests too.
+    pub(crate) fn is_operation(&self) -> bool {
+        // Skip the empty segment, `v1`, and a namespace's prefix.
+        let skipped = if self.path.starts_with("/v1/namespaces/") { 4 } else { 2 };
+        let resource = self.path.split(['/', '?']).nth(skipped);
+        self.method == Method::POST
+            && self.repeat == Repeat::Freely
+            && matches!(resource, Some("keys" | "decrypt" | "random" | "hash"))
+    }
 }
 
 impl fmt::Debug for Request {

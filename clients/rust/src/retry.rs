@@ -114,14 +114,23 @@ impl Client {
         deadline: Instant,
         round: &mut RetryRound,
     ) -> Option<Result<Response, Error>> {
-        for index in self.node_order() {
-            if Instant::now() >= deadline {
-                break;
+        let balancer = self.balancer.as_deref().filter(|_| request.is_operation());
+        let mut untried: Vec<usize> = self.node_order().collect();
+        while !untried.is_empty() && Instant::now() < deadline {
+            let active = balancer.and_then(|balancer| balancer.begin(&untried));
+            let index = active.as_ref().map_or(untried[0], |active| active.node);
+            untried.retain(|&other| other != index);
+            let outcome = self.attempt(index, request, deadline).await;
+            if let Some(active) = active {
+                active.finish(outcome.as_ref().is_ok_and(is_from_healthy_node));
             }
-            match self.attempt(index, request, deadline).await {
+            match outcome {
                 Ok(response) => match retry_decision(&response) {
                     RetryDecision::Done => {
-                        self.preferred_node.store(index, Ordering::Relaxed);
+                        // Stale reads would go back in time if they followed the operations.
+                        if balancer.is_none() {
+                            self.preferred_node.store(index, Ordering::Relaxed);
+                        }
                         return Some(Ok(round.final_response(response)));
                     }
                     RetryDecision::TryNext => round.error_response = Some(response),
@@ -269,6 +278,12 @@ pub(crate) fn retry_decision(response: &Response) -> RetryDecision {
         }
         _ => RetryDecision::Done,
     }
+}
+
+/// Returns whether a response shows that its node can serve. A 429 does, because quotas apply to
+/// all nodes alike.
+fn is_from_healthy_node(response: &Response) -> bool {
+    !response.status.is_server_error()
 }
 
 /// Returns whether a 503 came from a cluster node, which guarantees that the request had no effect.

@@ -3,6 +3,7 @@
 mod go_away;
 mod proxy;
 mod renewal;
+mod spread;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
