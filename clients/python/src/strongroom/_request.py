@@ -19,6 +19,7 @@ Options = Mapping[str, Option]
 IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED, TOO_MANY = 401, 429
 LOGIN = "/v1/auth/login"
+OPERATION = re.compile(r"/v1/(namespaces/[^/]+/)?(keys/.*|decrypt|random|hash)")
 OF_A_NAMESPACE = re.compile(
     r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines|client-certificates)(/.*)?"
     r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|who-could|permissions|approval-rules(/.*)?"
@@ -90,6 +91,11 @@ class Request:
         if body is None:
             return cls(method, path, b"", key, headers, dry_run)
         return cls(method, path, encode(body), key, {**headers, "Content-Type": "application/json"}, dry_run)
+
+    def is_operation(self) -> bool:
+        """Whether this is a cryptographic operation. Some queries are repeatable `POST` requests too."""
+        is_use = self.method == "POST" and self.idempotency_key is None and self.is_repeated
+        return is_use and OPERATION.fullmatch(self.path.partition("?")[0]) is not None
 
     @contextmanager
     def named_in_errors(self) -> Iterator[None]:
@@ -190,6 +196,10 @@ class Answer:
     def is_success(self) -> bool:
         """Whether the node did what it was asked."""
         return 200 <= self.status < 300  # noqa: PLR2004
+
+    def is_server_error(self) -> bool:
+        """Whether the node, or a proxy in front of it, failed."""
+        return self.status >= 500  # noqa: PLR2004
 
     def sends_elsewhere(self) -> bool:
         """Whether this node cannot serve while another one may, perhaps behind the same address."""

@@ -74,8 +74,11 @@ def search(
     is_change: bool,
     clock: Callable[[], float],
     is_repeated: bool = True,
+    choose: Callable[[Sequence[int]], int] | None = None,
 ) -> Steps:
     """The steps of one call, the last of which is `Done`. Each attempt is told its outcome.
+
+    `choose` picks the node of each attempt among those not yet tried. Without it they are tried in order.
 
     Raises `Unreachable` when no node answered, and `OutcomeUnknown` when an attempt may have made the change and no
     later one could tell.
@@ -86,10 +89,10 @@ def search(
     refused: Answer | None = None
     while True:
         this_round: dict[int, Outcome] = {}
-        for step in range(len(addresses)):
-            node, left = (first + step) % len(addresses), give_up - clock()
-            if left <= 0:
-                break
+        untried = [(first + step) % len(addresses) for step in range(len(addresses))]
+        while untried and (left := give_up - clock()) > 0:
+            node = choose(untried) if choose else untried[0]
+            untried.remove(node)
             outcome = yield Attempt(node, min(limits.attempt, left))
             if outcome is None:
                 raise TypeError("internal error: a request attempt ended without an outcome")

@@ -14,10 +14,12 @@ import httpx
 from .. import _nonblocking
 from .._encoding import decode
 from .._failure import Failure, Happened, judge
+from .._local import ProcessLocal
 from .._reloading import Reloading
 from .._request import LOGIN, Answer, DryRun, Request, path_in, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
 from .._settings import Settings, checked, checked_namespace, credential_file
+from .._spread import LoadBalancer
 from ..problems import ConfigurationError, UnexpectedAnswer, Unreachable
 from .pool import AsyncPool
 from .renewal import AsyncRenewal
@@ -47,6 +49,7 @@ class AsyncCaller:
         deadline: float = 30.0,
         attempt_timeout: float = 5.0,
         check_request_id: bool = True,
+        load_balancing: bool = False,
     ) -> None:
         """Take what is not given from the variables of the command line, such as `STRONGROOM_ADDR`.
 
@@ -58,6 +61,7 @@ class AsyncCaller:
         - `deadline`: seconds for a call, all attempts included.
         - `attempt_timeout`: seconds for one attempt. A node that exceeds it counts as hung.
         - `check_request_id`: turn it off only behind a proxy that replaces `X-Request-Id`.
+        - `load_balancing`: spread cryptographic operations over all addresses.
 
         Files are read again when they change.
         """
@@ -73,6 +77,8 @@ class AsyncCaller:
         self._limits = Limits(deadline, attempt_timeout)
         self._check_request_id = check_request_id
         self._answered_last = [0]
+        nodes = len(self._addresses)
+        self._balancers = ProcessLocal(lambda: LoadBalancer(nodes, time.monotonic)) if load_balancing else None
 
     @property
     def addresses(self) -> list[str]:
@@ -158,6 +164,7 @@ class AsyncCaller:
     async def _search(self, request: Request, token: str | None, until: float) -> Answer:
         is_change = request.idempotency_key is not None and not request.is_dry_run
         first = self._answered_last[0]
+        balancer = self._balancers.get() if self._balancers and request.is_operation() else None
         steps = search(
             self._addresses,
             first,
@@ -165,17 +172,27 @@ class AsyncCaller:
             is_change=is_change,
             clock=time.monotonic,
             is_repeated=request.is_repeated,
+            choose=balancer.begin if balancer else None,
         )
         outcome: Outcome | None = None
         while True:
             match steps.send(outcome):
                 case Attempt(node, limit):
-                    outcome = await self._attempt(node, limit, request, token)
+                    started_at, outcome = time.monotonic(), None
+                    try:
+                        outcome = await self._attempt(node, limit, request, token)
+                    finally:
+                        if balancer:
+                            # Cancelling counts as a failure: a caller's own timeout may end every attempt that hangs.
+                            is_healthy = isinstance(outcome, Answer) and not outcome.is_server_error()
+                            balancer.finish(node, time.monotonic() - started_at, is_healthy=is_healthy)
                 case Pause(seconds):
                     await _nonblocking.sleep(seconds)
                     outcome = None
                 case Done(node, answer):
-                    self._answered_last[0] = node
+                    # Stale reads would go back in time if they followed the operations.
+                    if not balancer:
+                        self._answered_last[0] = node
                     if not (token or self._may_have_certificate or request.path == LOGIN):
                         answer.raise_for_no_token()
                     return answer
