@@ -316,9 +316,7 @@ impl<N: Node> Dispatcher<N> {
             return Err(NO_LEADER.into());
         }
         let is_operation = body.kind() == RequestKind::CryptoOperation && !request.dry_run;
-        // Only the leader uses the secrets of access keys.
-        let mut may_compute =
-            is_operation && !matches!(request.credential, crate::Credential::Signed(_));
+        let mut may_compute = is_operation && self.leader_accepts_records_of(request);
         loop {
             let started_at = Instant::now();
             let mut served_by = target;

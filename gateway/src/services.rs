@@ -186,8 +186,9 @@ impl Node for Services {
     async fn commit_for_follower(
         &self,
         from: NodeId,
-        groups: Vec<FollowerRecords>,
+        mut groups: Vec<FollowerRecords>,
     ) -> Vec<RemoteVerdict> {
+        self.verify_follower_signatures(&mut groups).await;
         self.recorder.commit_for_follower(from, groups).await
     }
 

@@ -1,11 +1,22 @@
-//! Verifies a signed request on the leader, before any service sees it.
+//! Verifies a signed request before any service sees it. If a follower computes the request, the
+//! leader verifies it again before it commits the audit record.
 
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use model::{AccessKey, view};
-use model_types::{AccessKeyKind, Action};
-use pipeline::{Credential, Error, RequestContext, SignatureFailure, SignedRequest, View};
+use model_types::{AccessKeyKind, Action, Namespace};
+use pipeline::{
+    Credential, Error, FollowerRecords, RequestContext, SignatureFailure, SignedRequest, View,
+};
+use tokio::time::timeout;
 
 use crate::node::ResponseFuture;
 use crate::services::Services;
+
+/// All records of a follower's message wait for its signatures, whose secrets may need a slow HSM.
+/// After this time, the unverified ones are declined, and the follower forwards their requests.
+const FOLLOWER_SIGNATURES_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Services {
     /// Verifies a signed request, and replaces the signature in `context` with the access key that
@@ -18,14 +29,17 @@ impl Services {
         Some(Box::pin(async move {
             let check = || self.local.read(|view| self.check_signed(view, &signed));
             let mut checked = check()?;
-            if checked.is_err() || !self.local.is_leader() {
+            // A follower's state may be outdated, but it forwards what it would reject, and the
+            // leader checks what it accepts.
+            let is_on_follower = context.progress.remote_committer.is_some();
+            if !is_on_follower && (checked.is_err() || !self.local.is_leader()) {
                 // This fails unless this node is the leader and has the newest access keys.
                 self.local.barrier().await?;
                 checked = check()?;
             }
             match checked {
                 Ok(key)
-                    if may_sign_for(&signed, &key, context)
+                    if may_sign_for(&signed, &key, context.action, Some(&context.namespace))
                         && self.keys.verify_signature(key.id, &signed).await? =>
                 {
                     context.credential = Credential::AccessKey(key.id.into());
@@ -34,6 +48,34 @@ impl Services {
                 Ok(_) | Err(_) => Err(Error::Unauthenticated),
             }
         }))
+    }
+
+    /// Like [`Self::verify_signature`], for the records of operations that a follower computed. A
+    /// signature that is not replaced authenticates no caller, so its records are declined.
+    ///
+    /// The follower's own check is not enough: an access key's id is public, so a member could
+    /// otherwise write records in the name of any caller.
+    pub(crate) async fn verify_follower_signatures(&self, groups: &mut [FollowerRecords]) {
+        let mut verifications = Vec::new();
+        for group in groups {
+            if matches!(group.credential, Credential::Signed(_)) && self.local.is_leader() {
+                verifications.push(self.verify_follower_signature(group));
+            }
+        }
+        let _ = timeout(FOLLOWER_SIGNATURES_TIMEOUT, join_all(verifications)).await;
+    }
+
+    async fn verify_follower_signature(&self, group: &mut FollowerRecords) {
+        let Credential::Signed(signed) = group.credential.clone() else { return };
+        let Ok(Ok(key)) = self.local.read(|view| self.check_signed(view, &signed)) else { return };
+        let namespace = group.read_set.namespace.as_ref();
+        let is_in_api = group
+            .entries
+            .iter()
+            .all(|entry| may_sign_for(&signed, &key, entry.attribution.action, namespace));
+        if is_in_api && matches!(self.keys.verify_signature(key.id, &signed).await, Ok(true)) {
+            group.credential = Credential::AccessKey(key.id.into());
+        }
     }
 
     /// Finds a request's access key, and makes the checks that need no secret.
@@ -54,14 +96,18 @@ impl Services {
 
 /// Whether the signed API has an operation for this request. The receiving node translates a signed
 /// request, so this check limits what a compromised node can do with a client's signature.
-fn may_sign_for(signed: &SignedRequest, key: &AccessKey, request: &RequestContext) -> bool {
-    let action = request.action;
+fn may_sign_for(
+    signed: &SignedRequest,
+    key: &AccessKey,
+    action: Action,
+    namespace: Option<&Namespace>,
+) -> bool {
     match signed.kind() {
         AccessKeyKind::Kms => is_in_aws_api(action),
         AccessKeyKind::Xks => {
             let is_on_key =
                 matches!(action, Action::XksMetadata | Action::XksEncrypt | Action::XksDecrypt);
-            action == Action::Authenticate || (is_on_key && request.namespace == key.namespace)
+            action == Action::Authenticate || (is_on_key && namespace == Some(&key.namespace))
         }
     }
 }

@@ -12,11 +12,18 @@ use super::{AttemptOutcome, Dispatcher, unless_leader_changes};
 use crate::erased::DynRequest;
 use crate::forwarding::envelope;
 use crate::forwarding::legacy::AttemptError;
-use crate::metadata::RequestMetadata;
+use crate::metadata::{Credential, RequestMetadata};
 use crate::metrics::{FOLLOWER_OPERATIONS, FollowerOutcome};
 use crate::node::Node;
 
 impl<N: Node> Dispatcher<N> {
+    /// Whether every possible leader can authenticate this request from its audit record. A leader
+    /// of release 0.4 declines the records of signed requests, which would then be computed twice.
+    pub(super) fn leader_accepts_records_of(&self, request: &RequestMetadata) -> bool {
+        !matches!(request.credential, Credential::Signed(_))
+            || self.node.state_format().is_ok_and(|format| format >= model::FORMAT_7)
+    }
+
     /// Makes one attempt on this node. Returns `None` if the request must go to the leader, because
     /// this node would reject it, could not compute it, or decided on outdated state.
     pub(super) async fn compute_as_follower(

@@ -59,7 +59,7 @@ impl CallerRequests {
 
     /// Like [`Self::recognizes`], but the credential must also be allowed from the address `source`.
     pub fn recognizes_from(&self, credential: &Credential, source: Option<IpAddr>) -> bool {
-        // Only the leader can verify a signature. An access key's secret is too long to guess.
+        // Verifying a signature needs the HSM. An access key's secret is too long to guess.
         let handle =
             if let Credential::Signed(signed) = credential { signed.handle() } else { None };
         self.authenticates(

@@ -1,7 +1,7 @@
 //! The AWS KMS API, STS's `GetCallerIdentity`, and in `xks` the External Key Store proxy API.
 //!
 //! `server` finds a request's operation in `operations`, and runs its handler inside the gateway's
-//! admission checks. `sigv4` parses the signature, which the leader verifies. `error` has all errors.
+//! admission checks. `sigv4` parses the signature, which the gateway verifies. `error` has all errors.
 //!
 //! This crate only translates. It makes no access decisions and stores nothing.
 

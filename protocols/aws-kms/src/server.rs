@@ -35,7 +35,7 @@ const NEWEST_ACTION: Action = Action::CreateUnnamedKey;
 pub struct AwsProtocol;
 
 impl HttpProtocol for AwsProtocol {
-    /// Returns no credential, because only the leader can verify a signature. A connection counts
+    /// Returns no credential, because verifying a signature needs the body. A connection counts
     /// as authenticated after its first authenticated response.
     fn credential(&self, _: &HeaderMap, _: &[Vec<u8>]) -> Option<Credential> {
         None

@@ -2,16 +2,20 @@
 
 use std::fs;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use chaos_tests::aws::{AwsCaller, Credentials, xks_request};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
-use serde_json::json;
+use serde_json::{Value, json};
 use transport::Channel;
 use wire::header::{COMPUTED_BY, NO_FORWARD};
 
 use crate::e2e::support::audit::{eventually, run_cli};
-use crate::e2e::support::callers::{TestCaller, TestResponse};
+use crate::e2e::support::callers::{REQUEST_TIMEOUT, TestCaller, TestResponse};
 use crate::e2e::support::faulty_member::FaultyMember;
-use crate::e2e::support::keys::{create, kinds, protect};
+use crate::e2e::support::keys::{HELLO, create, kinds, protect};
 use crate::e2e::support::metric;
+
+const SERVED: &str = r#"strongroom_follower_operations_total{outcome="served"}"#;
 
 /// Sets `serve_on` to `any` on a cluster with the key `k`. Returns the leader and a follower.
 async fn serve_on_any(cluster: &DevCluster) -> (usize, usize) {
@@ -47,14 +51,13 @@ async fn the_receiving_node_computes_and_the_audit_record_names_it() {
     assert_eq!(computed_by(&cluster, &direct), follower);
 
     root.send("PATCH /v1/cluster/settings", json!({"draft_algorithms": true})).await.ok();
-    let served = r#"strongroom_follower_operations_total{outcome="served"}"#;
     for (number, (algorithm, purpose)) in kinds().into_iter().enumerate() {
         let key = json!({"name": format!("k{number}"), "algorithm": algorithm, "purpose": purpose});
         let key = create(&root.client, key).await;
         cluster.await_caught_up().await;
-        let before = metric(&cluster, follower, served).await;
+        let before = metric(&cluster, follower, SERVED).await;
         protect(&root.client, &key).await.unwrap();
-        assert!(metric(&cluster, follower, served).await > before, "{algorithm} {purpose}");
+        assert!(metric(&cluster, follower, SERVED).await > before, "{algorithm} {purpose}");
     }
 
     let cached_keys = async || metric(&cluster, follower, "strongroom_cached_keys").await;
@@ -134,6 +137,32 @@ async fn a_follower_with_a_failed_hsm_forwards() {
     eventually("the follower computes again", async || is_computed_by(follower).await).await;
 }
 
+/// Returns the audit record of one operation, as `follower` would send it to the leader.
+fn record_group(
+    cluster: &DevCluster,
+    follower: usize,
+    action: &str,
+    principal: &str,
+    credential: &Value,
+) -> Value {
+    let attribution = json!({
+        "action": action, "attempt": 1, "request_id": "r", "details": [],
+        "edge": cluster.nodes[follower].id, "source": null, "basis": null,
+    });
+    let entry = json!({
+        "operation": vec![7; 16], "attribution": attribution, "basis": 0, "intent": "Release",
+        "decided_at": wire::Time::now().0, "versions": [], "aad": null, "again": null,
+    });
+    let read_set = json!({
+        "key": null, "by": principal, "roles": 0, "namespace": "default", "policies": [],
+        "anchors": [], "valid_until": null,
+    });
+    json!({
+        "credential": credential, "source": null, "read_set": read_set,
+        "entries": [entry],
+    })
+}
+
 /// A member that has no caller's credential must not be able to write records in a caller's name.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
@@ -143,22 +172,8 @@ async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
     let other = root.mint("default", &["user"]).await.ok();
     let member = FaultyMember::impersonate(&cluster, follower).await;
     let send_with = async |token: &str, guards_version: &[u8]| {
-        let attribution = json!({
-            "action": "draw_random", "attempt": 1, "request_id": "r", "details": [],
-            "edge": cluster.nodes[follower].id, "source": null, "basis": null,
-        });
-        let entry = json!({
-            "operation": vec![7; 16], "attribution": attribution, "basis": 0, "intent": "Release",
-            "decided_at": wire::Time::now().0, "versions": [], "aad": null, "again": null,
-        });
-        let read_set = json!({
-            "key": null, "by": root.principal, "roles": 0, "namespace": "default", "policies": [],
-            "anchors": [], "valid_until": null,
-        });
-        let group = json!({
-            "credential": {"Bearer": token.as_bytes()}, "source": null, "read_set": read_set,
-            "entries": [entry],
-        });
+        let credential = json!({"Bearer": token.as_bytes()});
+        let group = record_group(&cluster, follower, "draw_random", &root.principal, &credential);
         let message = [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), guards_version].concat();
         member.send_for_text(leader, Channel::Forward, message).await
     };
@@ -173,4 +188,85 @@ async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
     assert!(verdict.contains("Committed"), "{verdict}");
     let repeated = send(&cluster.token).await;
     assert!(repeated.contains("Unknown"), "an attempt is committed only once: {repeated}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_computes_signed_requests_until_their_access_key_is_revoked() {
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster).at(leader);
+    root.key("default", json!({"name": "external", "algorithm": "aes-256-raw"})).await;
+    let endpoint = cluster.nodes[follower].aws_endpoint.as_deref().unwrap();
+    let aws = AwsCaller::new(endpoint, &cluster.ca, REQUEST_TIMEOUT).unwrap();
+    let served = async || metric(&cluster, follower, SERVED).await.unwrap_or(0);
+
+    let created = aws.send("CreateKey", &json!({})).await.unwrap();
+    let created: Value = created.json().unwrap();
+    let plaintext = json!({"KeyId": created["KeyMetadata"]["Arn"], "Plaintext": HELLO});
+    eventually("the follower computes for AWS KMS", async || {
+        let before = served().await;
+        assert_eq!(aws.send("Encrypt", &plaintext).await.unwrap().status, 200);
+        served().await > before
+    })
+    .await;
+
+    let encrypt = async |credentials: &Credentials| {
+        let request = xks_request("external", "encrypt", json!({"plaintext": HELLO}));
+        aws.send_xks(credentials, request).await.unwrap().status
+    };
+    // A follower learns of a change some milliseconds after the leader has acknowledged it.
+    for _ in 0..5 {
+        let credentials = Credentials::create_for_xks(&root.client, None).await.unwrap();
+        eventually("the follower computes for XKS", async || {
+            let before = served().await;
+            assert_eq!(encrypt(&credentials).await, 200);
+            served().await > before
+        })
+        .await;
+        let before = served().await;
+        let wrong = Credentials { secret: "wrong".into(), ..credentials.clone() };
+        assert_eq!(encrypt(&wrong).await, 401);
+        root.client.revoke_access_key(&credentials.id).await.unwrap();
+        assert_eq!(encrypt(&credentials).await, 401);
+        assert_eq!(served().await, before);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_verifies_the_signature_of_a_followers_record() {
+    let cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster).at(leader);
+    let other = root.token("default", &["user"]).await;
+    let principal = Some(root.principal.clone());
+    let valid = Credentials::create_for_xks(&root.client, principal).await.unwrap();
+    let wrong = Credentials { secret: "wrong".into(), ..valid.clone() };
+    let member = FaultyMember::impersonate(&cluster, follower).await;
+    for (credentials, action, principal, expected) in [
+        (&wrong, "xks_encrypt", &root.principal, "Declined"),
+        (&valid, "draw_random", &root.principal, "Declined"),
+        (&valid, "xks_encrypt", &other.principal, "Declined"),
+        (&valid, "xks_encrypt", &root.principal, "Committed"),
+    ] {
+        let group =
+            record_group(&cluster, follower, action, principal, &xks_signature(credentials));
+        let message = [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), &[1]].concat();
+        let verdict = member.send_for_text(leader, Channel::Forward, message).await;
+        assert!(verdict.contains(expected), "{action} as {principal}: {verdict}");
+    }
+}
+
+/// Returns the credential of an empty XKS request, as nodes send it to each other.
+fn xks_signature(credentials: &Credentials) -> Value {
+    let headers = credentials.xks_headers("kms", "/", b"");
+    let [(_, authorization), (_, time)] = headers.as_slice() else { panic!("{headers:?}") };
+    let (_, signature) = authorization.rsplit_once('=').unwrap();
+    let head = format!("POST\n/\n\nhost:kms\nx-amz-date:{time}\n\nhost;x-amz-date\n");
+    let body_digest = digest(&SHA256, b"").as_ref().to_vec();
+    json!({"Signed": {
+        "access_key_id": credentials.id, "session_token": null, "timestamp": time,
+        "region": credentials.region, "service": "kms-xks-proxy", "canonical_head": head.as_bytes(),
+        "declared_digest": null, "signature": hex::decode(signature).unwrap(),
+        "body_digest": body_digest,
+    }})
 }
