@@ -1,25 +1,27 @@
 //! An in-memory index for filtering and sorting key lists.
 //!
-//! The index is derived from the state and is not replicated. A node builds it when a list first
-//! needs it, and drops it after an hour without queries. A query scans compact, unsorted rows. That
-//! is fast enough for a million keys, and using a key never requires re-sorting.
+//! The index is derived from the state and is not replicated. A node builds a namespace's part when
+//! a list first needs it, and drops that part after an hour without queries. Each part has its own
+//! lock, so building one does not delay lists of other namespaces.
 
-use std::collections::{BTreeMap, BinaryHeap, HashMap};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use model::{Key, KeyNotification, KeyPosture, view};
+use model::{Key, KeyNotification, Records};
 use model_types::{Algorithm, KeyFinding, KeyId, KeyOrder, Namespace, State, Time};
-use pipeline::{Error, LocalState, Subscriber};
+use pipeline::{Error, Subscriber};
 use serde::{Deserialize, Serialize};
 
+use self::rows::{IndexUpdate, Row, Rows};
 use crate::InventoryFilter;
 
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// How many keys are read per acquisition of the state lock while the index is built.
-const READ_BATCH_SIZE: usize = 1_000;
 
 /// Which keys to list, and in which order. A field that is `None` matches every key.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -63,226 +65,175 @@ pub struct KeyCounts {
     pub findings: Vec<(KeyFinding, u64)>,
 }
 
+/// The state machine takes this lock, so it is never held during a build or a query.
 #[derive(Debug, Default)]
-pub(crate) struct KeyIndex {
-    rows: Mutex<Option<Rows>>,
-    /// Updates that are queued for the index, so that the state machine never waits for a list
-    /// query. `None` while the index is not built.
-    pending: Mutex<Option<Vec<IndexUpdate>>>,
+pub(crate) struct KeyIndex(Mutex<IndexedNamespaces>);
+
+#[derive(Debug, Default)]
+struct IndexedNamespaces {
+    by_name: BTreeMap<Namespace, NamespaceIndex>,
+    /// The recent uses that are not queued yet. Their notifications do not name a namespace, so
+    /// they are collected here and then shared with every namespace.
+    uses: HashMap<KeyId, Time>,
+    /// The parts from before a snapshot. The background task frees them, because that takes long.
+    outdated: Vec<NamespaceIndex>,
 }
 
 #[derive(Debug)]
-enum IndexUpdate {
-    Key(KeyId, Namespace, Row),
-    Used(KeyId, Time),
-}
-
-#[derive(Debug)]
-struct Rows {
-    all: Vec<Row>,
-    row_by_id: HashMap<KeyId, usize>,
-    /// The number that stands for each namespace in the rows.
-    namespaces: BTreeMap<Namespace, u32>,
+struct NamespaceIndex {
+    rows: SharedRows,
+    /// Updates are queued from before the build starts, so that none is missed.
+    pending: Vec<IndexUpdate>,
     last_query_at: Instant,
 }
 
-/// One key in the index. Labels and the owner are stored as hashes; false matches are filtered out
-/// when the key is read from the state.
-#[derive(Debug)]
-struct Row {
-    name: Box<str>,
-    labels: Box<[u32]>,
-    namespace: u32,
-    owner: u32,
-    posture: KeyPosture,
-    algorithm: Algorithm,
-}
+/// The rows of one namespace, or `None` until they are built.
+type SharedRows = Arc<Mutex<Option<Rows>>>;
 
 impl KeyIndex {
-    /// Returns the positions of the matching keys. This blocks, and the first call reads every key.
+    /// Returns the positions of the matching keys. This blocks, and the first query of a namespace
+    /// reads all of its keys.
     pub(crate) fn find(
         &self,
-        local: &LocalState,
+        records: &dyn Records,
         query: &IndexQuery,
     ) -> Result<(Vec<ListPosition>, KeyCounts), Error> {
-        let mut rows = lock(&self.rows);
-        self.catch_up(&mut rows);
-        if rows.is_none() {
-            *lock(&self.pending) = Some(Vec::new());
-            *rows = Some(Rows::read(local)?);
+        lock(&self.0).queue_uses();
+        let mut first = Vec::new();
+        let mut counts = KeyCounts {
+            states: zeros(State::ALL),
+            algorithms: zeros(Algorithm::ALL),
+            findings: zeros(KeyFinding::ALL),
+        };
+        // System keys are never listed.
+        let system = Namespace::system();
+        for namespace in query.namespaces.iter().filter(|namespace| **namespace != system) {
+            first.extend(self.find_in(records, namespace, query, &mut counts)?);
+            first.sort();
+            first.truncate(query.limit);
         }
-        let rows = rows.as_mut().expect("the index was built above");
-        rows.last_query_at = Instant::now();
-        Ok(rows.find(query))
+        counts.states.retain(|(_, count)| *count > 0);
+        counts.algorithms.retain(|(_, count)| *count > 0);
+        counts.findings.retain(|(_, count)| *count > 0);
+        Ok((first, counts))
     }
 
-    fn catch_up(&self, rows: &mut Option<Rows>) {
-        let updates = lock(&self.pending).as_mut().map(std::mem::take);
-        match (rows.as_mut(), updates) {
-            (Some(current), Some(updates)) if current.last_query_at.elapsed() < IDLE_TIMEOUT => {
-                for update in updates {
-                    current.apply(update);
-                }
+    /// Returns the first matches in one namespace, and adds all of its matches to `counts`.
+    fn find_in(
+        &self,
+        records: &dyn Records,
+        namespace: &Namespace,
+        query: &IndexQuery,
+        counts: &mut KeyCounts,
+    ) -> Result<Vec<ListPosition>, Error> {
+        loop {
+            let shared = lock(&self.0).register(namespace);
+            let mut built = lock(&shared);
+            let rows = match built.take() {
+                Some(rows) => rows,
+                None => Rows::read(records, namespace)?,
+            };
+            let rows = built.insert(rows);
+            // If a snapshot has replaced the state, these rows are outdated, so start again.
+            let Some(updates) = self.take_updates(namespace, &shared) else { continue };
+            rows.apply(updates);
+            rows.read_last_uses(records)?;
+            return Ok(rows.find(namespace, query, counts));
+        }
+    }
+
+    /// Returns `None` if `rows` are no longer in the index. The caller must have locked them, so
+    /// that updates are applied in order.
+    fn take_updates(&self, namespace: &Namespace, rows: &SharedRows) -> Option<Vec<IndexUpdate>> {
+        let mut namespaces = lock(&self.0);
+        let index = namespaces.by_name.get_mut(namespace)?;
+        Arc::ptr_eq(&index.rows, rows).then(|| std::mem::take(&mut index.pending))
+    }
+
+    /// Drops the namespaces that are idle at `now`, and updates the others unless they are in use.
+    fn maintain(&self, now: Instant) {
+        let mut namespaces = lock(&self.0);
+        namespaces.queue_uses();
+        // These references also keep dropped rows from being freed under the lock.
+        let mut visited = Vec::new();
+        namespaces.by_name.retain(|namespace, index| {
+            let is_idle = now.saturating_duration_since(index.last_query_at) >= IDLE_TIMEOUT;
+            if is_idle || !index.pending.is_empty() {
+                visited.push((namespace.clone(), Arc::clone(&index.rows)));
             }
-            _ => (*rows, *lock(&self.pending)) = (None, None),
+            !is_idle
+        });
+        let outdated = std::mem::take(&mut namespaces.outdated);
+        drop(namespaces);
+        drop(outdated);
+        for (namespace, shared) in visited {
+            if let Ok(mut built) = shared.try_lock()
+                && let Some(updates) = self.take_updates(&namespace, &shared)
+                && let Some(rows) = built.as_mut()
+            {
+                rows.apply(updates);
+            }
         }
     }
 
     pub(crate) async fn run_updates(&self) {
         loop {
             pipeline::next_poll(UPDATE_INTERVAL).await;
-            if let Ok(mut rows) = self.rows.try_lock() {
-                self.catch_up(&mut rows);
-            }
+            self.maintain(Instant::now());
+        }
+    }
+}
+
+impl IndexedNamespaces {
+    /// Notes a query of `namespace`, and starts to queue its updates if it is new.
+    fn register(&mut self, namespace: &Namespace) -> SharedRows {
+        let now = Instant::now();
+        let index = self.by_name.entry(namespace.clone()).or_insert_with(|| NamespaceIndex {
+            rows: Arc::default(),
+            pending: Vec::new(),
+            last_query_at: now,
+        });
+        index.last_query_at = now;
+        Arc::clone(&index.rows)
+    }
+
+    fn queue_uses(&mut self) {
+        if self.uses.is_empty() {
+            return;
+        }
+        let uses = Arc::new(std::mem::take(&mut self.uses));
+        for index in self.by_name.values_mut() {
+            index.pending.push(IndexUpdate::Used(Arc::clone(&uses)));
         }
     }
 }
 
 impl Subscriber for KeyIndex {
     fn touched(&self, keys: &[KeyNotification]) {
-        if let Some(pending) = &mut *lock(&self.pending) {
-            pending.extend(keys.iter().filter_map(|notification| match notification {
-                KeyNotification::Key(key) => IndexUpdate::for_key(key),
-                KeyNotification::Used(id, at) => Some(IndexUpdate::Used(*id, *at)),
-                KeyNotification::Version(_) => None,
-            }));
+        let mut namespaces = lock(&self.0);
+        if namespaces.by_name.is_empty() {
+            return;
+        }
+        for notification in keys {
+            match notification {
+                KeyNotification::Key(key) => {
+                    if let Some(index) = namespaces.by_name.get_mut(&key.namespace) {
+                        index.pending.push(IndexUpdate::Key(key.id, Row::new(key)));
+                    }
+                }
+                KeyNotification::Used(id, at) => {
+                    let last_used = namespaces.uses.entry(*id).or_insert(*at);
+                    *last_used = (*at).max(*last_used);
+                }
+                KeyNotification::Version(_) => {}
+            }
         }
     }
 
     fn replaced(&self) {
-        *lock(&self.pending) = None;
-    }
-}
-
-impl IndexUpdate {
-    /// The index update for a changed key, or `None` for a system key, which is never listed.
-    fn for_key(key: &Key) -> Option<Self> {
-        let row = Row {
-            name: key.name.as_str().into(),
-            labels: key
-                .labels
-                .iter()
-                .map(|(name, value)| hash((name.as_str(), value.as_str())))
-                .collect(),
-            namespace: 0,
-            owner: hash(owner_of(key)),
-            posture: KeyPosture::of(key, None),
-            algorithm: key.algorithm,
-        };
-        (key.namespace != Namespace::system()).then_some(Self::Key(
-            key.id,
-            key.namespace.clone(),
-            row,
-        ))
-    }
-}
-
-impl Rows {
-    fn new() -> Self {
-        Self {
-            all: Vec::new(),
-            row_by_id: HashMap::new(),
-            namespaces: BTreeMap::new(),
-            last_query_at: Instant::now(),
-        }
-    }
-
-    fn read(local: &LocalState) -> Result<Self, Error> {
-        let mut rows = Self::new();
-        let mut last = None;
-        loop {
-            let keys = local.read(|view| view::all_keys(view, last.as_ref(), READ_BATCH_SIZE))?;
-            for update in keys.iter().filter_map(IndexUpdate::for_key) {
-                rows.apply(update);
-            }
-            last = keys.into_iter().last();
-            if last.is_none() {
-                break;
-            }
-        }
-        let mut after = None;
-        loop {
-            let (used, last) = local.read(|view| view::last_uses(view, after, READ_BATCH_SIZE))?;
-            for (id, at) in used {
-                rows.apply(IndexUpdate::Used(id, at));
-            }
-            after = last;
-            if after.is_none() {
-                return Ok(rows);
-            }
-        }
-    }
-
-    fn apply(&mut self, update: IndexUpdate) {
-        match update {
-            IndexUpdate::Key(id, namespace, mut row) => {
-                let next = u32::try_from(self.namespaces.len()).expect("there are few namespaces");
-                row.namespace = *self.namespaces.entry(namespace).or_insert(next);
-                if let Some(&at) = self.row_by_id.get(&id) {
-                    row.posture.last_used = self.all[at].posture.last_used;
-                    self.all[at] = row;
-                } else {
-                    self.row_by_id.insert(id, self.all.len());
-                    self.all.push(row);
-                }
-            }
-            IndexUpdate::Used(id, time) => {
-                if let Some(&at) = self.row_by_id.get(&id) {
-                    let last_used = &mut self.all[at].posture.last_used;
-                    *last_used = time.max(*last_used);
-                }
-            }
-        }
-    }
-
-    fn find(&self, query: &IndexQuery) -> (Vec<ListPosition>, KeyCounts) {
-        let mut wanted = vec![None; self.namespaces.len()];
-        for (name, number) in
-            query.namespaces.iter().filter_map(|it| self.namespaces.get_key_value(it))
-        {
-            wanted[*number as usize] = Some(name);
-        }
-        let fits = row_filter(query);
-        let limit = query.limit;
-        let after =
-            query.after.as_ref().map(|(rank, name, namespace)| (*rank, name.as_str(), namespace));
-        let mut first = BinaryHeap::with_capacity(limit + 1);
-        let mut counts = KeyCounts {
-            states: zeros(State::ALL),
-            algorithms: zeros(Algorithm::ALL),
-            findings: zeros(KeyFinding::ALL),
-        };
-        for row in &self.all {
-            let Some(namespace) = wanted[row.namespace as usize].filter(|_| fits(row)) else {
-                continue;
-            };
-            counts.states[row.posture.state as usize].1 += 1;
-            counts.algorithms[row.algorithm as usize].1 += 1;
-            for (finding, count) in &mut counts.findings {
-                *count += u64::from(row.posture.has(*finding, query.now));
-            }
-            let rank = match query.filter.keys.order {
-                KeyOrder::Name => 0,
-                KeyOrder::Created => row.posture.created.0,
-                KeyOrder::LastUsed => u64::MAX - row.posture.last_used.0,
-                KeyOrder::NextRotation => row.posture.next_rotation.0,
-            };
-            let position = (rank, &*row.name, namespace);
-            if (first.len() < limit || Some(&position) < first.peek()) && Some(position) > after {
-                first.push(position);
-                if first.len() > limit {
-                    first.pop();
-                }
-            }
-        }
-        counts.states.retain(|it| it.1 > 0);
-        counts.algorithms.retain(|it| it.1 > 0);
-        counts.findings.retain(|it| it.1 > 0);
-        let first = first.into_sorted_vec().into_iter();
-        (
-            first.map(|(rank, name, namespace)| (rank, name.into(), namespace.clone())).collect(),
-            counts,
-        )
+        let IndexedNamespaces { by_name, uses, outdated } = &mut *lock(&self.0);
+        outdated.extend(std::mem::take(by_name).into_values());
+        uses.clear();
     }
 }
 
@@ -291,37 +242,8 @@ fn zeros<T: Copy>(variants: &[T]) -> Vec<(T, u64)> {
     variants.iter().map(|it| (*it, 0)).collect()
 }
 
-fn row_filter(query: &IndexQuery) -> impl Fn(&Row) -> bool {
-    let InventoryFilter { keys, search, finding, .. } = &query.filter;
-    let owner = keys.owner.as_ref().map(|owner| hash(Some(owner)));
-    let label = keys.label.as_ref().map(|(name, value)| hash((name.as_str(), value.as_str())));
-    let search = search.as_deref().filter(|it| !it.is_empty()).map(str::as_bytes);
-    move |row| {
-        // Whether a key is exposed is known only once it is read from the state.
-        let has = |finding| {
-            row.posture.has(finding, query.now)
-                || (finding == KeyFinding::Exposed && row.posture.is_left_to_owner)
-        };
-        keys.state.is_none_or(|state| state == row.posture.state)
-            && keys.algorithm.is_none_or(|algorithm| algorithm == row.algorithm)
-            && owner.is_none_or(|owner| owner == row.owner)
-            && label.is_none_or(|label| row.labels.contains(&label))
-            && finding.is_none_or(has)
-            && search.is_none_or(|text| {
-                row.name.as_bytes().windows(text.len()).any(|it| it.eq_ignore_ascii_case(text))
-            })
-    }
-}
-
 fn owner_of(key: &Key) -> Option<String> {
     key.lifecycle.owner.as_ref().map(ToString::to_string)
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "any bits of a hash will do")]
-fn hash(text: impl Hash) -> u32 {
-    let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
-    hasher.finish() as u32
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
