@@ -29,6 +29,8 @@ struct Blocks {
     allocated: Vec<bool>,
     /// The index at which the next search for free blocks starts.
     next: usize,
+    /// The first block of the secret that was freed last. In a full cache, it is the only free one.
+    last_freed: usize,
 }
 
 /// A secret in locked memory. Dropping it zeroizes and frees its blocks.
@@ -61,7 +63,7 @@ impl LockedMemory {
         let mapped =
             unsafe { mmap_anonymous(ptr::null_mut(), blocks * BLOCK_LEN, protection, flags) }?;
         let memory = NonNull::new(mapped.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
-        let blocks = Blocks { allocated: vec![false; blocks], next: 0 };
+        let blocks = Blocks { allocated: vec![false; blocks], next: 0, last_freed: 0 };
         // Construct the value first, so that `Drop` unmaps the memory if locking fails.
         let pool = Self { memory, blocks: Mutex::new(blocks) };
         pool.protect()?;
@@ -112,14 +114,18 @@ impl Drop for LockedMemory {
 }
 
 impl Blocks {
-    /// Allocates `count` contiguous blocks, searching from where the last search ended.
+    /// Allocates `count` contiguous blocks: those that were freed last, or else the first free ones
+    /// after the end of the last search.
     fn allocate(&mut self, count: usize) -> Option<usize> {
         let free = |first: &usize| {
             self.allocated.get(*first..first + count).is_some_and(|blocks| !blocks.contains(&true))
         };
-        let first = (self.next..self.allocated.len()).chain(0..self.next).find(free)?;
+        let search = (self.next..self.allocated.len()).chain(0..self.next);
+        let first = std::iter::once(self.last_freed).chain(search).find(free)?;
         self.allocated[first..first + count].fill(true);
-        self.next = first + count;
+        if first != self.last_freed {
+            self.next = first + count;
+        }
         Some(first)
     }
 }
@@ -142,7 +148,9 @@ impl Drop for LockedBytes {
         // remains.
         unsafe { std::slice::from_raw_parts_mut(self.start(), self.length) }.zeroize();
         let count = self.length.div_ceil(BLOCK_LEN).max(1);
-        self.pool.blocks().allocated[self.first_block..self.first_block + count].fill(false);
+        let mut blocks = self.pool.blocks();
+        blocks.allocated[self.first_block..self.first_block + count].fill(false);
+        blocks.last_freed = self.first_block;
     }
 }
 

@@ -7,7 +7,7 @@
 //! again. A request may also begin its unwrap after the eviction, so the cache accepts no keys until
 //! the node may keep them again.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,8 @@ use crate::metrics::CACHED_KEYS;
 
 /// How often expired keys are removed from memory.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+/// How many recently used keys one eviction may skip. The state machine may be waiting for the lock.
+const SECOND_CHANCES_MAX: usize = 64;
 
 /// How many unwrapped keys are cached, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -51,11 +53,23 @@ pub(crate) struct KeyCache {
 
 #[derive(Debug, Default)]
 struct CacheEntries {
-    keys: HashMap<(KeyId, Version), (Arc<Key>, Instant)>,
-    /// The cached key versions in insertion order. The oldest is evicted first.
-    order: VecDeque<(KeyId, Version)>,
+    /// Sorted, so that the versions of one key can be found without a scan.
+    keys: BTreeMap<(KeyId, Version), CacheEntry>,
+    /// The eviction queue: every cached key version, by its position.
+    order: BTreeMap<u64, (KeyId, Version)>,
+    next_position: u64,
     generation: CacheGeneration,
     closed: bool,
+}
+
+#[derive(Debug)]
+struct CacheEntry {
+    key: Arc<Key>,
+    /// Using a key never changes this time, so it never extends the key's maximum age.
+    unwrapped_at: Instant,
+    position: u64,
+    /// Whether the key was used since it got its position in the eviction queue.
+    was_used: bool,
 }
 
 /// A counter that increases whenever cached keys are invalidated. A key whose unwrap started before
@@ -64,18 +78,45 @@ struct CacheEntries {
 pub(crate) struct CacheGeneration(u64);
 
 impl CacheEntries {
-    /// Removes entries from both the map and the eviction queue. A leftover queue entry would later
-    /// evict a key that was just added.
-    fn retain(&mut self, keep: impl Fn(&(KeyId, Version), Instant) -> bool) {
+    /// Adds a key version that is not cached, at the end of the eviction queue.
+    fn push(&mut self, id: (KeyId, Version), key: Arc<Key>, unwrapped_at: Instant) {
+        let position = self.next_position;
+        self.next_position += 1;
+        self.keys.insert(id, CacheEntry { key, unwrapped_at, position, was_used: false });
+        self.order.insert(position, id);
+        CACHED_KEYS.set(self.keys.len());
+    }
+
+    fn remove(&mut self, id: (KeyId, Version)) -> Option<CacheEntry> {
+        let entry = self.keys.remove(&id)?;
+        self.order.remove(&entry.position);
+        CACHED_KEYS.set(self.keys.len());
+        Some(entry)
+    }
+
+    fn retain(&mut self, keep: impl Fn(&CacheEntry) -> bool) {
         let Self { keys, order, .. } = self;
-        keys.retain(|id, (_, since)| keep(id, *since));
-        order.retain(|id| keys.contains_key(id));
+        keys.retain(|_, entry| {
+            let is_kept = keep(entry);
+            if !is_kept {
+                order.remove(&entry.position);
+            }
+            is_kept
+        });
         CACHED_KEYS.set(keys.len());
     }
 
-    fn evict_oldest(&mut self) {
-        if let Some(oldest) = self.order.pop_front() {
-            self.keys.remove(&oldest);
+    /// Evicts the first key in the queue that was not used recently. The used keys before it move
+    /// to the end of the queue (the second-chance algorithm).
+    fn evict_one(&mut self) {
+        for skipped in 0..=SECOND_CHANCES_MAX {
+            let Some((_, id)) = self.order.pop_first() else { return };
+            match self.remove(id) {
+                Some(entry) if entry.was_used && skipped < SECOND_CHANCES_MAX => {
+                    self.push(id, entry.key, entry.unwrapped_at);
+                }
+                Some(_) | None => return,
+            }
         }
     }
 
@@ -111,11 +152,10 @@ impl KeyCache {
     }
 
     pub(crate) fn get(&self, id: KeyId, version: Version) -> Option<Arc<Key>> {
-        let entries = self.lock();
-        match entries.keys.get(&(id, version)) {
-            Some((key, since)) if since.elapsed() < self.age => Some(Arc::clone(key)),
-            Some(_) | None => None,
-        }
+        let mut entries = self.lock();
+        let entry = entries.keys.get_mut(&(id, version))?;
+        entry.was_used = entry.unwrapped_at.elapsed() < self.age;
+        entry.was_used.then(|| Arc::clone(&entry.key))
     }
 
     /// Returns a counter of cache invalidations. Read it before unwrapping a key and pass it to
@@ -137,8 +177,9 @@ impl KeyCache {
         if entries.generation != generation || entries.closed {
             return Arc::new(key);
         }
+        entries.remove((id, version));
         while entries.order.len() >= self.capacity {
-            entries.evict_oldest();
+            entries.evict_one();
         }
         let key = loop {
             match key.lock_in(memory) {
@@ -148,14 +189,11 @@ impl KeyCache {
                 Err(unlocked) if entries.order.is_empty() => return Arc::new(unlocked),
                 Err(unlocked) => {
                     key = unlocked;
-                    entries.evict_oldest();
+                    entries.evict_one();
                 }
             }
         };
-        if entries.keys.insert((id, version), (Arc::clone(&key), Instant::now())).is_none() {
-            entries.order.push_back((id, version));
-        }
-        CACHED_KEYS.set(entries.keys.len());
+        entries.push((id, version), Arc::clone(&key), Instant::now());
         key
     }
 
@@ -164,13 +202,17 @@ impl KeyCache {
     pub(crate) fn drop_key(&self, id: KeyId) {
         let mut entries = self.lock();
         entries.next_generation();
-        entries.retain(|(key, _), _| *key != id);
+        let versions = (id, Version(0))..=(id, Version(u32::MAX));
+        let cached: Vec<_> = entries.keys.range(versions).map(|(version, _)| *version).collect();
+        for version in cached {
+            entries.remove(version);
+        }
     }
 
     /// Evicts expired keys and returns how many keys remain.
     fn sweep(&self) -> usize {
         let mut entries = self.lock();
-        entries.retain(|_, since| since.elapsed() < self.age);
+        entries.retain(|entry| entry.unwrapped_at.elapsed() < self.age);
         entries.keys.len()
     }
 
@@ -178,7 +220,7 @@ impl KeyCache {
     pub(crate) fn wipe(&self) {
         let mut entries = self.lock();
         entries.next_generation();
-        entries.retain(|_, _| false);
+        entries.retain(|_| false);
     }
 
     /// Stops caching new keys, and evicts all keys.
@@ -206,8 +248,8 @@ impl KeyCache {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, CacheEntries> {
-        // Poisoning is harmless here: each update of the map is a single call, so a panic leaves it
-        // consistent.
+        // Poisoning is harmless here: a key that a panic leaves out of the eviction queue is still
+        // revoked and still expires.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -348,6 +390,50 @@ mod tests {
         let none = new_cache(0, Duration::from_mins(1));
         put(&none, 1);
         assert!(!is_cached(&none, 1));
+    }
+
+    #[test]
+    fn a_used_key_gets_a_second_chance_but_no_longer_life() {
+        let cache = new_cache(2, Duration::from_mins(1));
+        let unwrapped_at = || cache.lock().keys[&(KeyId([1; 16]), Version::FIRST)].unwrapped_at;
+        (1..=2).for_each(|id| put(&cache, id));
+        let before = unwrapped_at();
+        assert!(is_cached(&cache, 1));
+        put(&cache, 3);
+        assert!(!is_cached(&cache, 2), "the unused key must be evicted");
+        assert_eq!(unwrapped_at(), before);
+        put(&cache, 4);
+        assert_eq!([1, 3, 4].map(|id| is_cached(&cache, id)), [false, true, true]);
+    }
+
+    #[test]
+    fn dropping_a_key_evicts_all_of_its_versions_and_no_others() {
+        let cache = new_cache(5, Duration::from_mins(1));
+        (1..=3).for_each(|id| put(&cache, id));
+        for version in [2, u32::MAX] {
+            let id = (KeyId([2; 16]), Version(version));
+            cache.insert(cache.generation(), id, Key::new(AES, key(2)));
+        }
+        cache.drop_key(KeyId([2; 16]));
+        assert_eq!([1, 2, 3].map(|id| is_cached(&cache, id)), [true, false, true]);
+        assert_eq!(cache.sweep(), 2);
+    }
+
+    #[test]
+    fn a_cache_holds_100_000_keys() {
+        const KEYS: usize = 100_000;
+        let cache = new_cache(KEYS, Duration::from_hours(1));
+        assert_eq!(cache.capacity, KEYS, "RLIMIT_MEMLOCK must be at least 8 MiB");
+        let id = |number: usize| KeyId((number as u128).to_be_bytes());
+        let insert = |number| {
+            cache.insert(cache.generation(), (id(number), Version::FIRST), Key::new(AES, key(1)));
+        };
+        (0..KEYS).for_each(insert);
+        assert!((0..KEYS).all(|number| cache.get(id(number), Version::FIRST).is_some()));
+        // Every key was just used, and a new one must still find room.
+        insert(KEYS);
+        assert!(cache.get(id(KEYS), Version::FIRST).is_some());
+        assert_eq!(cache.sweep(), KEYS);
     }
 
     #[test]
