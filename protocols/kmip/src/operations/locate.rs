@@ -2,6 +2,7 @@
 //! newest.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use gateway::KeyObject;
 use gateway::requests::FindObjects;
@@ -43,10 +44,11 @@ pub(super) async fn locate(session: &mut Session<'_>, payload: &Item) -> Respons
     // Some clients send 0 when they want no limit.
     let maximum =
         payload.optional(tag::MAXIMUM_ITEMS)?.filter(|count| *count > 0).unwrap_or(usize::MAX);
-    let (found, is_complete) = search(session, &criteria, maximum.saturating_add(offset)).await?;
+    let (found, total) = search(session, &criteria, maximum.saturating_add(offset)).await?;
     let ids: Vec<_> = found.iter().skip(offset).take(maximum).map(|found| found.id).collect();
     session.placeholder = if let [only] = ids[..] { Some(only) } else { None };
-    let total = i32::try_from(found.len()).ok().filter(|_| is_complete && session.version >= V1_3);
+    let total =
+        total.and_then(|count| i32::try_from(count).ok()).filter(|_| session.version >= V1_3);
     Ok(total
         .map(|count| tag::LOCATED_ITEMS.integer(count))
         .into_iter()
@@ -54,29 +56,34 @@ pub(super) async fn locate(session: &mut Session<'_>, payload: &Item) -> Respons
         .collect())
 }
 
-/// Returns at least the first `wanted` matches in order, and whether these are all that there are.
+/// Returns the first `wanted` matches in order, and the number of all matches if it is known.
 async fn search(
     session: &Session<'_>,
     criteria: &Criteria,
     wanted: usize,
-) -> Result<(Vec<Match>, bool), Failure> {
+) -> Result<(Vec<Match>, Option<usize>), Failure> {
     let page = Page { size: PAGE_SIZE_MAX as usize, after: None };
     let mut request = FindObjects { attributes: criteria.indexed()?, page };
-    let mut found = Vec::new();
+    let mut first = BinaryHeap::new();
+    let mut total = 0;
+    let mut fetchable = 0;
     loop {
         let (objects, next) = session.call(&request).await?.value;
-        found.extend(objects.iter().filter(|object| criteria.matches(object)).map(|object| {
-            Match {
+        for object in objects.iter().filter(|object| criteria.matches(object)) {
+            total += 1;
+            fetchable += usize::from(object.may_fetch);
+            first.push(Match {
                 may_fetch: Reverse(object.may_fetch),
                 created_at: Reverse(object.key.created_at),
                 id: object.key.id,
+            });
+            if first.len() > wanted {
+                first.pop();
             }
-        }));
+        }
         // Only the pages of an index are ordered by time. Otherwise a newer key may still follow.
-        let fetchable = found.iter().filter(|candidate| candidate.may_fetch.0).count();
         if next.is_none() || (fetchable >= wanted && !request.attributes.is_empty()) {
-            found.sort_unstable();
-            return Ok((found, next.is_none()));
+            return Ok((first.into_sorted_vec(), next.is_none().then_some(total)));
         }
         request.page.after = next;
     }
