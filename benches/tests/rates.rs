@@ -137,6 +137,17 @@ fn large_backup_reports_its_figures() {
 }
 
 #[test]
+fn many_keys_reports_its_figures() {
+    let figures = [
+        "start to first encryption: s",
+        "sorted listing: peak MiB",
+        "increment: s",
+        "KEK rotation: s",
+    ];
+    assert_reports(&mut benchmark("many-keys"), &figures);
+}
+
+#[test]
 fn sites_measures_every_layout() {
     let figures = [
         "one site and a stopped standby, 1 caller: relative to one site",

@@ -19,6 +19,7 @@ mod large_backup;
 mod large_node;
 mod large_state;
 mod latency;
+mod many_keys;
 mod past_access;
 mod pkcs11;
 mod protocol_cost;
@@ -49,6 +50,7 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("large-node", large_node::main),
     ("large-state", large_state::main),
     ("latency", latency::main),
+    ("many-keys", many_keys::main),
     ("past_access", past_access::main),
     ("pkcs11", pkcs11::main),
     ("protocol-cost", protocol_cost::main),
