@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::count::{is_within_limits, may_encrypt_again};
 use crate::keys::Limits;
-use crate::machine::records::{parse, read};
+use crate::machine::records::read;
 use crate::machine::tables::{self, record_key};
 use crate::machine::{Records, StateReadError};
 
@@ -40,28 +40,6 @@ impl Usage {
 /// Returns a key's usage, summed over all versions.
 pub fn key_usage(records: &dyn Records, key: KeyId) -> Result<Usage, StateReadError> {
     usage(records, key, crate::at::WHOLE_KEY)
-}
-
-/// A pagination cursor over the usage counters.
-type UsageCursor = Option<(KeyId, Version)>;
-
-/// Scans the next `limit` usage records and returns each key's last-used time, with the next
-/// cursor.
-pub fn last_uses(
-    records: &dyn Records,
-    after: UsageCursor,
-    limit: usize,
-) -> Result<(Vec<(KeyId, Time)>, UsageCursor), StateReadError> {
-    let after = after.map(|(key, version)| usage_record_key(key, version));
-    let mut used = Vec::new();
-    let mut last = None;
-    for (record, bytes) in records.scan(&[tables::USAGE], after.as_deref(), limit)? {
-        let (key, version) = *last.insert(tables::parse_version_at(&record, 1)?);
-        if version == crate::at::WHOLE_KEY {
-            used.extend(parse::<Usage>(&record, &bytes)?.last.map(|at| (key, at)));
-        }
-    }
-    Ok((used, last))
 }
 
 pub fn usage(records: &dyn Records, key: KeyId, version: Version) -> Result<Usage, StateReadError> {
