@@ -405,6 +405,13 @@ def of_new_cluster() -> Iterator[str]:
         yield "bootstrap.newCluster restarts the nodes"
     if "form no cluster while" not in usual.notes or "set bootstrap.newCluster=false" not in waived.notes:
         yield "the notes do not explain bootstrap.newCluster"
+    waiting = render(EKS | {"bootstrap": EKS["bootstrap"] | {"restoreOnly": True}})
+    if ["bootstrap.restore_only" in laws.keys(release.objects) for release in (usual, waiting)] != [False, True]:
+        yield "bootstrap.restore_only must be written exactly if bootstrap.restoreOnly is true"
+    if pods(usual) != pods(waiting):
+        yield "bootstrap.restoreOnly restarts the nodes"
+    if "form no empty cluster" not in waiting.notes or "strongroom init" in waiting.notes:
+        yield "with bootstrap.restoreOnly, the notes must advise a restore instead of init"
 
 
 def of_maintenance() -> Iterator[str]:

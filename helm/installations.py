@@ -282,6 +282,9 @@ INSTALLATIONS: dict[str, Installation] = {
     "a new cluster beside old backups": Installation(
         {"backup": SCHEDULE | {"s3": BUCKET}, "bootstrap": {"newCluster": True}}
     ),
+    "a restore from another bucket": Installation(
+        {"backup": SCHEDULE | {"s3": BUCKET}, "bootstrap": {"restoreOnly": True}}
+    ),
     "one person who does everything": Installation({"bootstrap": {"minting": "open"}}),
     "pods that log in with their accounts": Installation({"access": {"tokenReview": {"enabled": True}}}),
     "one identity provider, and an account that somebody else binds": Installation(

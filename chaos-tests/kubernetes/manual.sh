@@ -177,7 +177,7 @@ lose_everything() {
 } >/dev/null
 
 await_waiting() {
-    for pod; do eventually fails_with 'holds backups' kubectl -n kms exec "$pod" -- strongroom health; done
+    for pod; do eventually fails_with 'restore_only' kubectl -n kms exec "$pod" -- strongroom health; done
 }
 
 restore() {

@@ -75,6 +75,9 @@ bootstrap:
   # The nodes form no cluster while backup.s3 holds backups or cannot be listed, so that an empty cluster cannot
   # take a lost one's place. Set to true to form one anyway, and back to false afterwards. No pod restarts.
   newCluster: false
+  # The nodes never form an empty cluster, and wait for `strongroom restore` instead. Use it if the backups to
+  # restore are not in backup.s3. It overrides newCluster, and can stay set afterwards. No pod restarts.
+  restoreOnly: false
 
 # A Job that runs `strongroom apply` after each install, upgrade and Argo CD sync. It logs in as the service account
 # <name>-apply, which you must first give access (docs/operating/deploy-kubernetes.md, "Configuration from files").

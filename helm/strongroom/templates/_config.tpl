@@ -298,6 +298,9 @@ minting = {{ toJson . }}
 {{- if (.Values.bootstrap).newCluster }}
 new_cluster = true
 {{- end }}
+{{- if (.Values.bootstrap).restoreOnly }}
+restore_only = true
+{{- end }}
 {{- if include "strongroom.operators" . }}
 operators_file = "/etc/strongroom/config/operators"
 grant_file = "/etc/strongroom/config/grant"

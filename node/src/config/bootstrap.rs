@@ -25,6 +25,8 @@ pub(crate) struct BootstrapConfig {
     pub(crate) minting: Minting,
     /// Whether to create a cluster although the backup destination holds another one's backups.
     pub(crate) new_cluster: bool,
+    /// Whether only `restore` may create the cluster. It overrides `new_cluster`.
+    pub(crate) restore_only: bool,
 }
 
 /// The files that operators prepared with `strongroom operator grant`.
@@ -52,6 +54,7 @@ pub(super) fn read<'a>(
         text.parse::<Minting>().map_err(|_| "must be \"within\" or \"open\"".into())
     });
     let new_cluster = reader.flag(&mut section, "new_cluster");
+    let restore_only = reader.flag(&mut section, "restore_only");
     reader.finish(section);
 
     let operators = match (operators_file, grant_file) {
@@ -98,5 +101,6 @@ pub(super) fn read<'a>(
         token_file,
         minting,
         new_cluster,
+        restore_only,
     })
 }

@@ -2,7 +2,7 @@
 //! which the restore of the lost cluster would then lose.
 //!
 //! A bucket outlasts the nodes, so backups there stop an automatic bootstrap. Backups in a folder
-//! cause only a warning.
+//! cause only a warning. `bootstrap.restore_only` covers the backups that a node cannot see.
 
 use std::io;
 use std::time::Duration;
@@ -23,17 +23,19 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(3);
 const WARNING_INTERVAL: LongWait = LongWait::from_secs(15);
 /// The name of a backup has its time in whole seconds.
 const NAME_PRECISION: Span = Span(1000);
+const RESTORE_ONLY: &str = "`bootstrap.restore_only` is set, so no empty cluster is created. Run \
+                            `strongroom restore` on one node";
 
 /// Publishes why this node objects to a new cluster, if it does, until all receivers are dropped.
 pub(super) fn watch_objection(config: &Config) -> watch::Receiver<Option<String>> {
     let unchecked = guarded_bucket(config).map(|bucket| format!("{bucket} was not listed yet"));
-    let (sender, receiver) = watch::channel(unchecked);
+    let (sender, receiver) = watch::channel(configured_objection(config).or(unchecked));
     let mut config = config.clone();
     let task = async move {
         while !sender.is_closed() {
             let reason = match guarded_bucket(&config) {
                 Some(bucket) => objection(&bucket.to_string(), backup_times(bucket).await),
-                None => None,
+                None => configured_objection(&config),
             };
             sender.send_replace(reason);
             tokio::time::sleep(BUCKET_INTERVAL).await;
@@ -44,12 +46,17 @@ pub(super) fn watch_objection(config: &Config) -> watch::Receiver<Option<String>
     receiver
 }
 
-/// Returns the bucket that must have no backups before a cluster is created.
+fn configured_objection(config: &Config) -> Option<String> {
+    config.bootstrap.as_ref()?.restore_only.then(|| RESTORE_ONLY.to_owned())
+}
+
+/// Returns the bucket whose contents decide whether a cluster may be created.
 fn guarded_bucket(config: &Config) -> Option<Destination> {
-    let is_waived = config.bootstrap.as_ref()?.new_cluster;
+    let bootstrap = config.bootstrap.as_ref()?;
+    let is_decided = bootstrap.new_cluster || bootstrap.restore_only;
     let destination = &config.backup.as_ref()?.destination;
     let is_bucket = matches!(destination, BackupDestination::Bucket(_));
-    (is_bucket && !is_waived).then(|| destination.clone().open())
+    (is_bucket && !is_decided).then(|| destination.clone().open())
 }
 
 fn objection(bucket: &str, backups: io::Result<Vec<Time>>) -> Option<String> {
@@ -128,8 +135,8 @@ async fn backup_times(destination: Destination) -> io::Result<Vec<Time>> {
     Ok(entries.iter().filter_map(name).map(|name| name.at).collect())
 }
 
-/// Lets an operator change `bootstrap.new_cluster` without a restart. Ignores a file that is invalid
-/// or half written.
+/// Lets an operator change `new_cluster` and `restore_only` without a restart. Ignores a file that is
+/// invalid or half written.
 fn reread(mut config: Config) -> Config {
     if let Ok(Config { bootstrap: Some(bootstrap), .. }) = Config::read(&config.file) {
         config.bootstrap = Some(bootstrap);

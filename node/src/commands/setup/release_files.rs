@@ -180,12 +180,13 @@ pub(super) fn values(
             values.set_default("bootstrap.secretName", admission_secret_name(release));
             values.set_default("bootstrap.signed", true);
         }
-        // The pods wait for `restore` while the bucket holds backups. On a volume, only maintenance
-        // mode keeps them from forming an empty cluster.
         Start::Restore => {
             values.0.remove("bootstrap");
+            // The described destination may be a new one, without the backups that make pods wait.
+            values.set_default("bootstrap.restoreOnly", true);
             // The Job cannot log in before the restore, so `helm install` would fail.
             values.0.remove("apply");
+            // Backups on a volume are restored in maintenance mode.
             if values.get("backup.s3").is_none() {
                 values.0.insert("maintenance".into(), true.into());
             }

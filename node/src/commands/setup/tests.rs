@@ -193,6 +193,16 @@ fn a_release_to_restore_runs_no_job_and_forms_no_cluster_on_a_volume() {
 }
 
 #[test]
+fn a_release_to_restore_forms_no_cluster_whatever_its_bucket_holds() {
+    let workstation = Workstation::new(format!("{RELEASES}bootstrap.newCluster = true"));
+    workstation.generate(&[]).unwrap();
+    workstation.generate(&["--restore"]).unwrap();
+    let east = workstation.json("out/east/values.yaml");
+    assert_eq!(east["bootstrap"], json!({"restoreOnly": true}));
+    assert_eq!(east["maintenance"], false);
+}
+
+#[test]
 fn mistakes_are_reported_with_their_line_and_write_nothing() {
     #[rustfmt::skip]
     let cases = [

@@ -137,7 +137,11 @@ async fn nodes_wait_for_an_unreachable_bucket_until_new_cluster_is_set() {
     fixture.start(0);
     fixture.await_reason(0, "cannot tell whether s3://backups").await;
 
-    fixture.edit_config(0, |text| text.replace("[bootstrap]\n", WAIVER));
+    let restore_only = format!("{WAIVER}restore_only = true\n");
+    fixture.edit_config(0, |text| text.replace("[bootstrap]\n", &restore_only));
+    fixture.await_reason(0, "`bootstrap.restore_only` is set").await;
+
+    fixture.edit_config(0, |text| text.replace(&restore_only, WAIVER));
     let workstation = Workstation::init(&fixture).await;
     let warns = async || workstation.status().await.contains("remove this setting");
     eventually("status warns", warns).await;
