@@ -88,6 +88,12 @@ impl Generate {
                     folder::remove(&path.join(name))?;
                 }
             }
+            if !is_new_cluster {
+                // An earlier token may be spent. If it is not, `admit` writes it again.
+                for name in [host_files::JOIN_TOKEN_FILE, release_files::JOIN_SECRET_FILE] {
+                    folder::remove(&path.join(name))?;
+                }
+            }
             lines.push(format!("{}: {}", path.display(), next_step(target, start)));
         }
         cli::print(&lines.join("\n"))

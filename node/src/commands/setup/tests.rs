@@ -145,6 +145,22 @@ fn generating_again_keeps_every_secret() {
 }
 
 #[test]
+fn a_replacement_gets_no_earlier_join_token() {
+    for (description, name, file) in
+        [(HOSTS, "c1", "out/c1/join-token"), (RELEASES, "third", "out/third/join-secret.yaml")]
+    {
+        let workstation = Workstation::new(description);
+        workstation.generate(&[]).unwrap();
+        let token = workstation.path(file);
+        for options in [vec!["--join", name], vec!["--restore"]] {
+            fs::write(&token, "spent").unwrap();
+            workstation.generate(&options).unwrap();
+            assert!(!token.exists(), "{name}: {options:?}");
+        }
+    }
+}
+
+#[test]
 fn a_restore_needs_the_old_backup_key_and_cannot_bootstrap() {
     let workstation = Workstation::new(HOSTS);
     assert!(workstation.generate(&["--restore"]).unwrap_err().contains("backup key is missing"));
