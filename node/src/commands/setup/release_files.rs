@@ -101,6 +101,14 @@ fn check(description: &Description, release: &Release, key: &str) -> Result<(), 
             "`name` must be 1 to 45 lowercase letters, digits or `-`, and start with a letter",
         );
     }
+    let prefix = format!("{}-", release.name);
+    if let Some(other) = description.releases.iter().find(|other| other.name.starts_with(&prefix)) {
+        let reason = format!(
+            "a join token for {prefix}* would also match the pods of {}: rename one of the releases",
+            other.name
+        );
+        return error("name", &reason);
+    }
     if !is_label(&release.namespace, NAMESPACE_MAX) {
         return error("namespace", "`namespace` must be 1 to 63 lowercase letters, digits or `-`");
     }

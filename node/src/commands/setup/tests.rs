@@ -245,6 +245,7 @@ fn mistakes_are_reported_with_their_line_and_write_nothing() {
         (RELEASES, "replicas = 2", "replicas = 3", "2: `hosts` must have an address for each"),
         (RELEASES, "\"east\"", "\"East\"", "2: `name` must be 1 to 45 lowercase"),
         (RELEASES, "zone = \"no\"", "zone = \"no\", role = \"arbiter\"", "2: a cluster must have at most one arbiter"),
+        (RELEASES, "\"third\"", "\"east-2\"", "2: a join token for east-* would also match"),
         (RELEASES, "image.tag", "replicas", "8: replicas must not be set"),
         (RELEASES, "[values]", "[config]", "7: `config` is for hosts"),
     ];
