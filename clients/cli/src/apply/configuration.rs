@@ -102,7 +102,9 @@ pub(super) fn parse_file(file: &Path, text: &str, read: &mut ReadFile<'_>) -> Pa
     let mut parsed = ParsedFile::default();
     let is_json =
         syntax(file).map_or(text.trim_start().starts_with('{'), |syntax| syntax == Syntax::Json);
-    let sections = document::parse(text, if is_json { Syntax::Json } else { Syntax::Toml });
+    // Git converts line endings, also in strings of several lines, which must not change their meaning.
+    let text = Zeroizing::new(text.replace("\r\n", "\n"));
+    let sections = document::parse(&text, if is_json { Syntax::Json } else { Syntax::Toml });
     let sections = sections.unwrap_or_else(|error| {
         parsed.errors.push(format!("{}:{}: {}", file.display(), error.line, error.message));
         Vec::new()

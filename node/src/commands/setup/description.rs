@@ -110,7 +110,8 @@ pub(super) struct Kit {
 
 impl Description {
     pub(super) fn read(file: &Path) -> Result<Self, CliError> {
-        Self::parse(&folder::read(file)?, file)
+        // TOML keeps a carriage return in a string of several lines.
+        Self::parse(&folder::read(file)?.replace("\r\n", "\n"), file)
     }
 
     pub(super) fn parse(text: &str, file: &Path) -> Result<Self, CliError> {

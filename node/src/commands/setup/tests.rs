@@ -269,10 +269,12 @@ fn a_sink_takes_its_secret_from_a_file() {
 
 #[test]
 fn a_description_from_a_windows_editor_works() {
-    let text = format!("\u{feff}{}", HOSTS.replace('\n', "\r\n"));
+    let text = format!("\u{feff}{RELEASES}apply.files.a = '''1\n2'''").replace('\n', "\r\n");
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.into_bytes(), utf16] {
-        Workstation::new(bytes).generate(&[]).unwrap();
+        let workstation = Workstation::new(bytes);
+        workstation.generate(&[]).unwrap();
+        assert_eq!(workstation.json("out/east/values.yaml")["apply"]["files"]["a"], "1\n2");
     }
 }
 

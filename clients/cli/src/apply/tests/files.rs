@@ -81,7 +81,7 @@ fn errors_name_the_file_and_the_line() {
 fn folders_are_read_as_people_and_kubernetes_save_them() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, bytes: &[u8]| fs::write(folder.path().join(name), bytes).unwrap();
-    let key = |name: &str| format!("[[key]]\r\nname = '{name}'\r\ndescription = 'Müller'\r\n");
+    let key = |name: &str| format!("[[key]]\r\nname = '{name}'\r\ndescription = '''M\r\nü'''\r\n");
     let utf16: Vec<_> =
         format!("\u{feff}{}", key("b")).encode_utf16().flat_map(u16::to_le_bytes).collect();
     write("a.toml", format!("\u{feff}{}", key("a")).as_bytes());
@@ -100,7 +100,7 @@ fn folders_are_read_as_people_and_kubernetes_save_them() {
     let loaded = load().unwrap().declarations;
     let names: Vec<_> = loaded.keys().map(ToString::to_string).collect();
     assert_eq!(names, ["issuer corp", "key default/a", "key default/b", "key default/c"]);
-    assert!(loaded.values().skip(1).all(|key| key.fields["description"] == "Müller"));
+    assert!(loaded.values().skip(1).all(|key| key.fields["description"] == "M\nü"));
 
     write("d.toml", b"[[key]]\nname = 'd'\ndescription = 'M\xfcller'");
     assert!(load().err().unwrap()[0].contains("d.toml:3: the file must be text in UTF-8"));
