@@ -13,6 +13,7 @@ use wire::{Caller, Code, Problem};
 
 use super::declaration::Declaration;
 use super::execute::{body, request};
+use super::fields::text;
 use super::kind::Kind;
 use super::plan::{self, Step, StepAction};
 use super::read::CONCURRENT_REQUESTS;
@@ -118,7 +119,7 @@ pub(super) async fn run(
             rejections.invalid.push(describe(step, &problem));
         }
     }
-    if steps.iter().any(|step| may_give_access(step, caller)) {
+    if steps.iter().any(|step| may_give_access(step, state, caller)) {
         rejections.denied.clear();
     }
     rejections.invalid.dedup();
@@ -199,14 +200,12 @@ fn missing_cluster_role(
     })
 }
 
-fn may_give_access(step: &Step<'_>, caller: &Caller) -> bool {
-    let own = || std::iter::once(&caller.principal).chain(&caller.groups);
-    let names_caller = |text: &str| {
-        own().any(|subject| {
-            text.contains(subject.split_once(':').map_or(subject.as_str(), |(_, id)| id))
-        })
-    };
-    ["subject", "text"].iter().filter_map(|path| step.change(path)?.new.as_str()).any(names_caller)
+/// Whether the step may give the caller a permission that later steps need.
+fn may_give_access(step: &Step<'_>, state: &ClusterState, caller: &Caller) -> bool {
+    // A plan names a machine, and the caller is known by its id.
+    let mut fields = step.new_fields();
+    state.directory.resolve(&step.id.collection, &mut fields);
+    ["subject", "text"].iter().any(|path| plan::names_caller(caller, text(&fields, path)))
 }
 
 fn describe(step: &Step<'_>, problem: &Problem) -> String {

@@ -14,7 +14,7 @@ use wire::{Caller, Time};
 
 pub(super) use self::diff::differences;
 pub(super) use self::keys::{governing_setting, is_unfinished};
-pub(super) use self::prune::names_issuer;
+pub(super) use self::prune::{names_caller, names_issuer};
 use super::configuration::Configuration;
 use super::declaration::{Declaration, binding_name};
 use super::fields::{self, Fields};

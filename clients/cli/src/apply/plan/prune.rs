@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use wire::Caller;
 
 use super::{Change, Plan, PlanInput, Step, StepAction};
 use crate::apply::cedar::{self, Statement};
@@ -107,40 +108,27 @@ fn reason_to_keep(
             if statements.iter().any(Statement::is_forbid) {
                 return Some("`apply` never removes a `forbid` policy");
             }
-            statements
-                .iter()
-                .any(|statement| may_permit_caller(input, statement))
-                .then_some(OWN_ACCESS)?
+            let permits_anyone = !statements.iter().all(Statement::names_principal);
+            (permits_anyone || names_caller(caller, stored.text("text"))).then_some(OWN_ACCESS)?
         }
         Kind::Profile => fields::strings(&stored.response["requesters"])
-            .any(|requester| is_caller(input, requester))
+            .any(|requester| names_caller(caller, requester))
             .then_some(OWN_ACCESS)?,
         Kind::Machine | Kind::Issuer | Kind::Alias => return None,
     };
     Some(reason)
 }
 
-fn is_caller(input: PlanInput<'_>, subject: &str) -> bool {
-    let group = subject.strip_prefix("group:");
-    subject == input.caller.principal
-        || input.caller.groups.iter().any(|own| Some(own.trim_start_matches("group:")) == group)
+/// Whether a subject or a policy names the caller or one of the caller's groups.
+pub(in crate::apply) fn names_caller(caller: &Caller, text: &str) -> bool {
+    let mut own = std::iter::once(&caller.principal).chain(&caller.groups);
+    own.any(|subject| text.split('"').any(|part| without_kind(part) == without_kind(subject)))
 }
 
-/// Whether the statement applies to everyone, or names the caller or one of the caller's groups.
-fn may_permit_caller(input: PlanInput<'_>, statement: &Statement<'_>) -> bool {
-    let own = std::iter::once(&input.caller.principal).chain(&input.caller.groups);
-    let own = own.map(|subject| subject.replace("machine:", "service:machine/"));
-    let own: Vec<_> = own
-        .map(|subject| {
-            ["token:", "user:", "service:", "group:"]
-                .iter()
-                .find_map(|kind| subject.strip_prefix(kind))
-                .unwrap_or(&subject)
-                .to_owned()
-        })
-        .collect();
-    !statement.names_principal()
-        || statement.tokens.iter().any(|token| own.iter().any(|id| token.trim_matches('"') == id))
+/// The part that a subject, such as `user:corp/ann`, shares with its id in a policy.
+fn without_kind(subject: &str) -> &str {
+    let kinds = ["token:", "user:", "service:", "group:", "machine:", "machine/"];
+    kinds.iter().find_map(|kind| subject.strip_prefix(kind)).unwrap_or(subject)
 }
 
 pub(super) fn issuer_of(subject: &str) -> Option<&str> {

@@ -307,6 +307,21 @@ fn a_new_issuer_waits_until_its_old_bindings_are_pruned() {
 }
 
 #[test]
+fn the_caller_is_recognized_in_subjects_and_policies() {
+    let mut caller = caller();
+    caller.principal = format!("machine:{ETL}");
+    for (text, expected) in [
+        (format!("machine:{ETL}"), true),
+        (format!("permit(principal == Service::\"machine/{ETL}\", action, resource);"), true),
+        ("group:corp/admins".to_owned(), true),
+        ("group:corp/admins-2".to_owned(), false),
+        (format!("machine:{ORDERS}"), false),
+    ] {
+        assert_eq!(plan::names_caller(&caller, &text), expected, "{text}");
+    }
+}
+
+#[test]
 fn a_plan_shows_no_secret_and_no_control_character() {
     let text = r#"
         sink = [{ id = "s", kind = "webhook", options = { url = "https://siem.example/hunter2", secret_file = "secret" } }]
