@@ -133,6 +133,11 @@ async fn a_drill_of_a_download_leaves_backup_before_use_off() {
     let output = desk.fail(&format!(". ./variables; {FINISH}"), "1 serious finding").await;
     assert!(output.contains("[fault_tolerance]") && !output.contains("[no_drill]"), "{output}");
     assert!(!desk.requires_backup("operator").await);
+
+    // Names and grant match, so only the saved id keeps the tokens from this cluster.
+    desk.succeed("test -s out/cluster-id; echo 0 > out/cluster-id").await;
+    desk.fail(&format!(". out/env; {ADMIT}"), "lead to another cluster").await;
+    desk.succeed(&format!("rm out/cluster-id; . out/env; {ADMIT}")).await;
 }
 
 /// A folder with the description, the output of `setup`, and the nodes' data.

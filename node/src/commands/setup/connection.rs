@@ -26,6 +26,7 @@ pub(super) struct Credentials {
 /// The fields that `init` and `restore` both print.
 #[derive(Deserialize)]
 struct PrintedCredentials {
+    cluster_id: String,
     token: SecretText,
     ca: Option<String>,
 }
@@ -53,6 +54,7 @@ impl Credentials {
         let printed: PrintedCredentials = serde_json::from_str(&text).map_err(|_| {
             in_file(file, "it must hold the JSON that a successful `init` or `restore` prints, without --shell")
         })?;
+        folder::replace(&folder.cluster_id(), printed.cluster_id.as_bytes())?;
         let token_file = folder.token("bootstrap");
         let token = printed.token.expose();
         if token_file.exists() && folder::read(&token_file)?.trim() != token {
@@ -82,6 +84,7 @@ impl Connection {
         options.ca = options.ca.or(Some(folder.path("ca.pem")).filter(|file| file.exists()));
         // A namespace would limit the roles of the new tokens.
         options.namespace = None;
+        check_cluster_id(&options, folder).await?;
 
         let saved = |name: &str| Some(folder.token(name)).filter(|file| file.exists()).map(Some);
         let token_files = [saved("bootstrap"), Some(options.token_file.clone()), saved("operator")];
@@ -96,6 +99,9 @@ impl Connection {
                 status => {
                     let status = status?;
                     check_identity(&status, layout, folder)?;
+                    if !folder.cluster_id().exists() {
+                        folder::create(&folder.cluster_id(), status.cluster_id.as_bytes())?;
+                    }
                     return Ok(Self { options, client, status });
                 }
             }
@@ -109,6 +115,32 @@ impl Connection {
                 .into(),
         ))
     }
+}
+
+/// Fails, without sending a token, if the addresses lead to another cluster than the folder's.
+async fn check_cluster_id(options: &GlobalOptions, folder: &Folder) -> Result<(), CliError> {
+    let file = folder.cluster_id();
+    if !file.exists() {
+        return Ok(());
+    }
+    let anonymous = options.client()?.without_token();
+    // `health` asks only the node that responded last. This call waits for one that is a member.
+    if let Err(error) = anonymous.node_names().await
+        && error.code() != Some(Code::Unauthenticated)
+    {
+        return Err(error.into());
+    }
+    let found = anonymous.health().await?.cluster_id.unwrap_or_default();
+    if found == folder::read(&file)?.trim() {
+        return Ok(());
+    }
+    Err(in_file(
+        &file,
+        format_args!(
+            "the addresses lead to another cluster, {found}: check --out, --addr and \
+             STRONGROOM_ADDR. If a restore or recovery has changed the id, delete this file"
+        ),
+    ))
 }
 
 /// Fails if the variables in the caller's shell lead to another cluster than the described one.

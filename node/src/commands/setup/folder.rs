@@ -13,7 +13,8 @@ use zeroize::Zeroizing;
 use crate::logging::print_stderr;
 
 /// The entries of the folder that do not belong to a host or a release.
-pub(super) const RESERVED_NAMES: [&str; 5] = ["secrets", "requests", "backup.pub", "ca.pem", "env"];
+pub(super) const RESERVED_NAMES: [&str; 6] =
+    ["secrets", "requests", "backup.pub", "ca.pem", "cluster-id", "env"];
 
 #[derive(Debug)]
 pub(super) struct Folder(pub(super) PathBuf);
@@ -56,6 +57,11 @@ impl Folder {
     /// The public keys to which backups are encrypted.
     pub(super) fn recipients(&self) -> PathBuf {
         self.path("backup.pub")
+    }
+
+    /// The id of the cluster to which the saved tokens belong.
+    pub(super) fn cluster_id(&self) -> PathBuf {
+        self.path("cluster-id")
     }
 
     /// Returns `given`, and the operators' keys that are still in the folder.
