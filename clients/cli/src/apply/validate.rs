@@ -73,7 +73,9 @@ fn missing(kind: Kind, fields: &Fields) -> impl Iterator<Item = &'static str> {
         let table = fields::top_level(required);
         let has_table =
             fields.iter().any(|(path, value)| fields::top_level(path) == table && !value.is_null());
-        fields::get(fields, required).is_null() && (table == *required || has_table)
+        // A table in place of a value is not missing, so that the parser reports its type.
+        let is_expected = if table == *required { !has_table } else { has_table };
+        is_expected && fields::get(fields, required).is_null()
     })
 }
 

@@ -9,6 +9,7 @@ use super::*;
 fn errors_name_the_file_and_the_line() {
     let toml = [
         ("[[key]]\nname = 'a'\n\nalgoritm = 'x'", "4: key: unknown field `algoritm`"),
+        ("[[ca]]\nname = 'a'\nsubject = { cn = 'x' }", "3: ca: `subject`: expected a string"),
         (
             "[[key]]\nname = 'a'\n[key.rotation]\nperiod = '1d'\njiter = '1h'",
             "5: key: `rotation.jiter`: unknown field",
