@@ -53,13 +53,14 @@ impl Finish {
         let sink = sink::request(&description)?;
         let connection = Connection::open(&layout, &folder, global).await?;
         let client = &connection.client;
+        // A step may stop for an approval, which needs these variables.
+        write_variables(&connection.options, &folder)?;
 
         wait_for_nodes(&connection, &layout, &folder).await?;
         kit::register(client, &description.kit, &folder, &self.deployment.operator_keys).await?;
         backup::verify_and_require(&connection, &description, &layout, &folder).await?;
         sink::add(client, &sink).await?;
         let options = tokens::replace_bootstrap_token(&connection, &folder).await?;
-        write_variables(&options, &folder)?;
         let verdict = cli::run(cli::Command::Doctor, options).await;
         print_stderr(custody::instructions(&layout, &folder));
         Ok(verdict)

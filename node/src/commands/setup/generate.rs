@@ -149,6 +149,10 @@ fn next_step(target: &Target<'_>, start: Start) -> String {
     };
     match start {
         Start::Bootstrap => install,
+        Start::Join if matches!(target.platform, Platform::Release(_)) => format!(
+            "{install}; then run `strongroom setup admit` on the running cluster, and apply {}",
+            release_files::JOIN_SECRET_FILE
+        ),
         Start::Join => {
             format!("run `strongroom setup admit` on the running cluster, then {install}")
         }

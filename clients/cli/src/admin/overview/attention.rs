@@ -43,7 +43,7 @@ fn to_rotate(keys: &[KeyToRotate]) -> Option<String> {
     let names = key_names(keys)?;
     Some(format!(
         "asymmetric, MAC, imported and deterministic keys were not rotated after a recovery or a lost HSM; \
-         unless they run `key accept-exposure`, their owners must do that: {names}"
+         their owners must run `key rotate` or `key accept-exposure`: {names}"
     ))
 }
 
@@ -161,7 +161,7 @@ mod tests {
         let mut cluster = cluster();
         let key = |namespace: &str| KeyToRotate { namespace: namespace.into(), name: "a".into() };
         cluster.keys_to_rotate = vec![key("default"), key("shop")];
-        assert!(lines(&cluster)[0].ends_with("their owners must do that: a, shop/a"));
+        assert!(lines(&cluster)[0].ends_with("`key accept-exposure`: a, shop/a"));
     }
 
     #[test]
