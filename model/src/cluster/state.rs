@@ -24,7 +24,7 @@ use trust::Operators;
 ///    preferred zone; certificate authorities and ACME; external key stores; purges; records of
 ///    backups and drills; suspended credentials.
 /// 7. The erasure hold after a restore or recovery; suspended ACME accounts; continuous backup;
-///    `backup_before_use`.
+///    `backup_before_use`; rejection of a KEK that is wrapped to a removed member.
 ///
 /// Formats 1 to 6 are released, so their bytes and semantics must never change. New kinds of data
 /// belong to format 7.

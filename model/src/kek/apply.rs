@@ -10,10 +10,11 @@ use super::change::{KekChange, NewEpoch, RewrappedVersion};
 use super::count::EpochIndexUpdate;
 use super::record_keys as at;
 use super::state::{EpochState, KekEpoch, WrapCounts};
-use crate::cluster::{Cluster, KEK_POLICY_FORMAT};
+use crate::cluster::{Cluster, FORMAT_7, KEK_POLICY_FORMAT};
 use crate::keys::KeyVersion;
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::members::{Member, MembershipState};
 
 /// The maximum size of a wrapped KEK: a ciphertext for the largest supported RSA key (8192 bits),
 /// plus a header.
@@ -42,6 +43,9 @@ impl ApplyContext<'_> {
                 Reject::WrongState(format!("expected epoch {expected}, got {actual}")).into()
             );
         }
+        if cluster.format >= FORMAT_7 {
+            self.check_no_removed_recipient(new)?;
+        }
         if let Some(mut earlier) = read::<KekEpoch>(&self.draft, &at::epoch(cluster.latest_epoch))?
             && earlier.state == EpochState::Distributing
         {
@@ -54,6 +58,19 @@ impl ApplyContext<'_> {
         cluster.revision = self.revision;
         self.draft.put(crate::at::cluster(), &cluster);
         Ok(Receipt::Epoch(Box::new(epoch.without_shares())))
+    }
+
+    /// A member can be removed while the leader's HSM generates a KEK. If that member's HSM was
+    /// reported lost, the keys under this KEK would be exposed without being recorded as such.
+    fn check_no_removed_recipient(&self, new: &NewEpoch) -> Result<(), ApplyError> {
+        for Member { node, standing, .. } in crate::view::members(&self.draft)? {
+            if standing == MembershipState::Removed && new.shares.contains_key(&node) {
+                let message =
+                    format!("node {node} was removed while the KEK was generated: rotate it again");
+                return Err(Reject::WrongState(message).into());
+            }
+        }
+        Ok(())
     }
 
     fn propose_escrowed_epoch(
@@ -106,7 +123,10 @@ impl ApplyContext<'_> {
     }
 
     /// Records that a member's HSM holds the epoch's KEK. The epoch becomes active once a majority
-    /// of voters hold it, so that every surviving quorum includes a holder.
+    /// of the recorded voters hold it.
+    ///
+    /// Raft may not have promoted all of those yet, so a Raft quorum can lack a holder. It can still
+    /// import the KEK, because every voter with an HSM has a share until the epoch is retired.
     fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, ApplyError> {
         let mut stored = self.epoch(epoch)?;
         let has_no_hsm =

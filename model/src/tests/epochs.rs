@@ -1,13 +1,13 @@
 //! Tests of KEK rotation.
 
-use model_types::{Epoch, NodeId, Version};
+use model_types::{Epoch, Minting, NodeId, Version};
 
 use super::changes::*;
 use super::replica::*;
 use crate::EpochState::{Abandoned, Active, Distributing, Draining};
 use crate::{
-    Change, ForgetEpoch, MembershipState, Receipt, RetireEpoch, Rewrap, RewrappedVersion,
-    SetStanding, view,
+    BeginAccess, Change, ForgetEpoch, MembershipState, Receipt, RetireEpoch, Rewrap,
+    RewrappedVersion, SetStanding, SwitchFormat, view,
 };
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
@@ -157,4 +157,17 @@ fn receipts_contain_no_kek_shares() {
     }
     let stored = view::epoch(&replica.records, Epoch(2)).unwrap().unwrap();
     assert_eq!(stored.shares.len(), 3, "the stored epoch must keep its shares");
+}
+
+#[test]
+fn kek_with_a_share_for_a_removed_member_is_rejected_from_format_7() {
+    for (format, is_accepted) in [(6, true), (7, false)] {
+        let mut replica = Replica::three_nodes();
+        replica.by = crate::Principal::Cluster;
+        replica.expect_ok(SwitchFormat { to: format });
+        replica.expect_ok(BeginAccess { minting: Minting::Open });
+        replica.expect_ok(SetStanding { node: N3, standing: MembershipState::Removed });
+        replica.expect_ok(propose(2, &[N1, N2]));
+        assert_eq!(replica.submit(propose(3, &ALL)).is_ok(), is_accepted, "format {format}");
+    }
 }
