@@ -175,6 +175,22 @@ impl ObservedState {
                 || self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node)))
     }
 
+    /// Returns whether the Raft voters other than `node` have a working majority. Without one,
+    /// taking its vote would stop the cluster for good.
+    ///
+    /// A voter counts if it has the last change to the members. Being caught up is not enough,
+    /// because a stopped node looks caught up while the cluster is idle.
+    pub(crate) fn has_quorum_without(&self, node: NodeId) -> bool {
+        let has_last_change = |voter: NodeId| {
+            self.raft.matched.get(&voter).is_some_and(|index| *index >= self.cluster.revision.0)
+        };
+        let others = || self.raft.voters.iter().copied().filter(|voter| *voter != node);
+        let working = others()
+            .filter(|voter| self.verified_members().any(|member| member.node == *voter))
+            .filter(|voter| *voter == self.me || has_last_change(*voter));
+        working.count() > others().count() / 2
+    }
+
     /// Whether a KEK is still being distributed although a majority of the voters holds it. That
     /// happens when the voters change after the last acknowledgement.
     pub(crate) fn is_activation_due(&self, epoch: &KekEpoch) -> bool {

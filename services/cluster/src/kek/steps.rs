@@ -106,7 +106,11 @@ fn leader_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
                 steps.push(ReconcileStep::Promote(node));
             }
             // A demoted leader is unfit, so it hands over and leaves this step to its successor.
-            if member.is_standby() && observed.raft.voters.contains(&node) && node != observed.me {
+            if member.is_standby()
+                && observed.raft.voters.contains(&node)
+                && node != observed.me
+                && observed.has_quorum_without(node)
+            {
                 steps.push(ReconcileStep::Demote(node));
             }
         }

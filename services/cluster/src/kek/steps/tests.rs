@@ -444,6 +444,20 @@ fn next_steps_for_each_state() {
 }
 
 #[test]
+fn demotion_waits_until_the_other_voters_have_a_quorum() {
+    let demotes = |change: fn(&mut ObservedState)| {
+        let mut observed = steady_state();
+        observed.members[2].role = MemberRole::Learner;
+        change(&mut observed);
+        next_steps(&observed).contains(&ReconcileStep::Demote(NodeId(3)))
+    };
+    assert!(demotes(|_| {}));
+    assert!(!demotes(|observed| observed.members[1].standing = MembershipState::Removed));
+    // Node 2 looks caught up, but stopped before the last change to the members.
+    assert!(!demotes(|observed| observed.cluster.revision = Revision(9001)));
+}
+
+#[test]
 fn kek_is_wrapped_only_to_current_verified_members() {
     let mut observed = steady_state();
     observed.members[1].standing = MembershipState::Removed;
