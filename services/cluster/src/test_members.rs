@@ -5,6 +5,9 @@ use model::{Member, MembershipState};
 use model_types::{Lineage, MemberRole, NodeId, Time};
 use trust::{MemberStatement, Operators, Signature, TrustRoot};
 
+use crate::protocol::{NodeStatus, Phase, Role};
+use crate::status::poller::NodeView;
+
 pub(crate) const LINEAGE: Lineage = Lineage([7; 16]);
 
 pub(crate) fn operators(count: usize, threshold: u16) -> (Vec<OperatorKey>, TrustRoot) {
@@ -40,5 +43,38 @@ pub(crate) fn member(statement: &MemberStatement, signers: &[&OperatorKey]) -> M
         role: MemberRole::Voter,
         standing: MembershipState::Admitted,
         joined_at: Time(0),
+    }
+}
+
+/// Returns the leader's view of `member` as a healthy Raft voter that holds the active KEK.
+pub(crate) fn node_view(member: &Member) -> NodeView {
+    let status = NodeStatus {
+        phase: Phase::Serving,
+        role: Role::Follower,
+        hsm_kind: String::new(),
+        hsm_healthy: true,
+        hsm_reason: None,
+        hsm_profile: String::new(),
+        applied_index: 0,
+        digest_index: 0,
+        digest: String::new(),
+        version: String::new(),
+        fit: true,
+    };
+    NodeView {
+        node: member.node,
+        name: member.name.clone(),
+        api_address: member.api_address.clone(),
+        peer_address: member.peer_address.clone(),
+        zone: member.zone.clone(),
+        standing: member.standing,
+        role: member.role,
+        votes: true,
+        acknowledged: true,
+        status: Some(status),
+        silence: None,
+        heard_at: None,
+        lag: Some(0),
+        storage: None,
     }
 }

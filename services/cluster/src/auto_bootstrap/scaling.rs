@@ -15,7 +15,7 @@ use trust::{GrantStatement, Signature, Voucher};
 
 use super::admission::AutoAdmission;
 use crate::handles::Handles;
-use crate::membership::members::{RemovalRisk, removal_risk};
+use crate::membership::members::{RemovalRisk, surveyed_removal_risk};
 use crate::peer::client::PeerClient;
 use crate::protocol::{MemberRequest, MemberResponse, PeerRpc, Phase, ScalingRpc};
 use crate::status::poller::{BROADCAST_TIMEOUT, StatusPoller};
@@ -68,7 +68,7 @@ impl ScaleDown {
 
     async fn remove_unexpected(&self) -> Result<(), Error> {
         for (absence, Member { node, name, .. }) in self.removable().await? {
-            match removal_risk(&self.status_poller.survey().await?.voter_sets, node) {
+            match surveyed_removal_risk(&self.status_poller.survey().await?, node) {
                 // Remove the member even if that appears to reduce fault tolerance. It is already
                 // stopping or unreachable, so keeping it as a voter would not help.
                 None | Some(RemovalRisk::FaultTolerance) => {}

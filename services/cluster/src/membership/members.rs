@@ -1,15 +1,17 @@
 //! Operator actions on members: remove, cordon, uncordon, promote and demote.
 
 mod fault_tolerance;
-mod roles;
+pub(crate) mod roles;
 
-pub(crate) use fault_tolerance::{RemovalRisk, is_needed_for_quorum, removal_risk};
+pub(crate) use fault_tolerance::{
+    RemovalRisk, is_needed_for_quorum, removal_risk, surveyed_removal_risk,
+};
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Change, EvictLost, Member, MembershipState, SetStanding, TypedChange, Voter, view};
-use model_types::{MemberRole, NodeId};
+use model_types::NodeId;
 use pipeline::{
     AuthorizationContext, ChangeCluster, ChangeResponse, Error, Permits, RequestContext,
 };
@@ -132,11 +134,7 @@ impl MemberService {
             return done.map_err(|_| not_found());
         }
         let survey = self.status_poller.survey().await?;
-        // An arbiter cannot serve, so a voter with an HSM must remain.
-        let serving =
-            survey.nodes.iter().filter(|view| view.votes && view.role != MemberRole::Arbiter);
-        let last_voter = serving.map(|view| view.node).eq([node]).then_some(RemovalRisk::LastVoter);
-        if let Some(risk) = last_voter.or_else(|| removal_risk(&survey.voter_sets, node))
+        if let Some(risk) = surveyed_removal_risk(&survey, node)
             && (risk == RemovalRisk::LastVoter
                 || !(force || lost && risk == RemovalRisk::FaultTolerance))
         {

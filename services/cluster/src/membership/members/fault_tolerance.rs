@@ -1,7 +1,9 @@
 //! Checks whether removing a voter would cost the cluster its quorum or its fault tolerance.
 
 use model::{ToleratedFailures, Voter, tolerated_failures};
-use model_types::NodeId;
+use model_types::{MemberRole, NodeId};
+
+use crate::status::poller::MemberSurvey;
 
 /// Why removing a voter is unsafe.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -12,6 +14,24 @@ pub(crate) enum RemovalRisk {
     Quorum,
     #[error("the cluster would survive no further loss: add a node first")]
     FaultTolerance,
+}
+
+/// Returns the risk of removing a member that may still be running.
+pub(crate) fn surveyed_removal_risk(survey: &MemberSurvey, node: NodeId) -> Option<RemovalRisk> {
+    // An arbiter cannot serve, so a voter with an HSM must remain.
+    let serving = survey.nodes.iter().filter(|view| view.votes && view.role != MemberRole::Arbiter);
+    if serving.map(|view| view.node).eq([node]) {
+        return Some(RemovalRisk::LastVoter);
+    }
+    // A voter that lacks the KEK is unhealthy, but Raft may still need its vote.
+    let mut responding = survey.voter_sets.clone();
+    for voter in responding.iter_mut().flatten() {
+        voter.is_healthy =
+            survey.nodes.iter().any(|view| view.node == voter.node && view.status.is_some());
+    }
+    removal_risk(&responding, node)
+        .filter(|risk| *risk == RemovalRisk::Quorum)
+        .or_else(|| removal_risk(&survey.voter_sets, node))
 }
 
 /// Returns the risk of removing `node`, or `None` if the removal makes nothing worse, for example
@@ -47,6 +67,7 @@ pub(crate) fn is_needed_for_quorum(voter_sets: &[Vec<Voter>], node: NodeId) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_members::{member, node_view, statement};
 
     /// Parses one voter per character: `+` is healthy and `-` is unhealthy.
     fn voters(text: &str) -> Vec<Vec<Voter>> {
@@ -72,6 +93,17 @@ mod tests {
         ] {
             assert_eq!(removal_risk(&voters(now), NodeId(node)), expected, "{now} without {node}");
         }
+    }
+
+    #[test]
+    fn unhealthy_voter_is_kept_if_raft_needs_its_vote() {
+        // Node 2 responds but lacks the KEK, and node 3 is down.
+        let mut nodes = [1, 2, 3].map(|node| node_view(&member(&statement(node), &[])));
+        nodes[1].acknowledged = false;
+        nodes[2].status = None;
+        let survey = MemberSurvey { nodes: nodes.into(), voter_sets: voters("+--") };
+        let risks = [1, 2, 3].map(|node| surveyed_removal_risk(&survey, NodeId(node)));
+        assert_eq!(risks, [Some(RemovalRisk::Quorum), Some(RemovalRisk::Quorum), None]);
     }
 
     #[test]
