@@ -9,6 +9,8 @@ mod bulk_rotation;
 mod damaged;
 mod exposures;
 mod generator;
+#[cfg(test)]
+mod model_check;
 mod observed_state;
 mod observer;
 mod outgoing;

@@ -67,7 +67,7 @@ impl MemberService {
 
 /// Why a member's role should not change. Each message follows the member's name.
 #[derive(Debug, thiserror::Error)]
-enum RoleRisk {
+pub(crate) enum RoleRisk {
     #[error(
         "is an arbiter, whose role cannot change: remove it, and let it join with another role"
     )]
@@ -86,7 +86,11 @@ enum RoleRisk {
     FaultTolerance { before: ToleratedFailures, after: ToleratedFailures },
 }
 
-fn check(nodes: &[NodeView], member: &NodeView, role: MemberRole) -> Result<(), RoleRisk> {
+pub(crate) fn check(
+    nodes: &[NodeView],
+    member: &NodeView,
+    role: MemberRole,
+) -> Result<(), RoleRisk> {
     if member.role == MemberRole::Arbiter {
         return Err(RoleRisk::Arbiter);
     }
