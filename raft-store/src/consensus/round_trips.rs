@@ -111,7 +111,9 @@ mod tests {
     async fn the_quorum_consists_of_the_nearest_voters_that_respond() {
         let round_trips = RoundTrips::default();
         let quorum = |members: &[(u64, u64)], voters: &[u64]| {
-            members.iter().for_each(|(member, time)| round_trips.record(*member, millis(*time)));
+            for (member, time) in members {
+                round_trips.record(*member, millis(*time));
+            }
             round_trips.update_quorum(1, &[voters.iter().copied().collect()]);
             round_trips.of_distant_quorum()
         };

@@ -57,7 +57,7 @@ pub(crate) async fn main() -> ExitCode {
     require_backup_before_use(&cluster).await;
     await_backup(&cluster).await;
     let earlier = increment_sizes(&bucket, BACKUP_PREFIX).await.len();
-    measure(&cluster, "increment", rotate_key(&cluster)).await;
+    Box::pin(measure(&cluster, "increment", rotate_key(&cluster))).await;
     let increments = increment_sizes(&bucket, BACKUP_PREFIX).await.len();
     assert!(increments > earlier, "the rotation returned before its increment was stored");
 
