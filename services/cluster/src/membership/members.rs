@@ -133,6 +133,8 @@ impl MemberService {
             }
             return done.map_err(|_| not_found());
         }
+        // Lock before the survey, so that two removals cannot each count on the other's node.
+        let _removing = self.removal_lock.lock().await;
         let survey = self.status_poller.survey().await?;
         if let Some(risk) = surveyed_removal_risk(&survey, node)
             && (risk == RemovalRisk::LastVoter
@@ -145,7 +147,6 @@ impl MemberService {
             };
             return Err(Error::WrongState(format!("{risk}{hint}").into()));
         }
-        let _removing = self.removal_lock.lock().await;
         if !context.dry_run {
             // The preparation changes the voters, so first check that the commit would succeed.
             let requests = &self.handles.requests;
