@@ -209,8 +209,8 @@ impl IndexBuilder {
 /// Runs an [`IndexBuilder`] on a second thread, because the digest of the records takes about as
 /// long as all other work on the file. The thread ends when this value is dropped.
 struct IndexThread {
-    chunks: SyncSender<(u64, Block)>,
-    thread: JoinHandle<io::Result<IndexBuilder>>,
+    chunks: Option<SyncSender<(u64, Block)>>,
+    thread: Option<JoinHandle<io::Result<IndexBuilder>>>,
 }
 
 impl IndexThread {
@@ -222,19 +222,31 @@ impl IndexThread {
                 receiver.into_iter().try_for_each(|(offset, chunk)| index.add(offset, &chunk))?;
                 Ok(index)
             })?;
-        Ok(Self { chunks, thread })
+        Ok(Self { chunks: Some(chunks), thread: Some(thread) })
     }
 
     fn add(&self, offset: u64, chunk: Block) {
-        // Sending fails only if the thread has found corruption, which `finish` reports.
-        let _ = self.chunks.send((offset, chunk));
+        if let Some(chunks) = &self.chunks {
+            // Sending fails only if the thread has found corruption, which `finish` reports.
+            let _ = chunks.send((offset, chunk));
+        }
     }
 
-    fn finish(self, file: FilePrefix) -> io::Result<SnapshotIndex> {
-        drop(self.chunks);
-        let index =
-            self.thread.join().map_err(|_| io::Error::other("the digest thread panicked"))?;
+    fn finish(mut self, file: FilePrefix) -> io::Result<SnapshotIndex> {
+        let index = self.join().ok_or_else(|| io::Error::other("the digest thread panicked"))?;
         Ok(index?.finish(file))
+    }
+
+    fn join(&mut self) -> Option<io::Result<IndexBuilder>> {
+        self.chunks = None;
+        self.thread.take()?.join().ok()
+    }
+}
+
+impl Drop for IndexThread {
+    /// Joins the thread, because glibc's `pthread_detach` can crash on a thread that is just exiting.
+    fn drop(&mut self) {
+        self.join();
     }
 }
 
