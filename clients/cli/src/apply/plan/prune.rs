@@ -122,7 +122,13 @@ fn reason_to_keep(
 /// Whether a subject or a policy names the caller or one of the caller's groups.
 pub(in crate::apply) fn names_caller(caller: &Caller, text: &str) -> bool {
     let mut own = std::iter::once(&caller.principal).chain(&caller.groups);
-    own.any(|subject| text.split('"').any(|part| without_kind(part) == without_kind(subject)))
+    own.any(|subject| {
+        let id = without_kind(subject);
+        // A policy escapes these characters, which occur in ids such as `corp/CORP\admins`.
+        let escaped = id.replace('\\', r"\\").replace('"', "\\\"");
+        text.contains(&format!("\"{escaped}\""))
+            || text.split('"').any(|part| without_kind(part) == id)
+    })
 }
 
 /// The part that a subject, such as `user:corp/ann`, shares with its id in a policy.

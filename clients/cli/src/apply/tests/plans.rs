@@ -310,7 +310,11 @@ fn a_new_issuer_waits_until_its_old_bindings_are_pruned() {
 fn the_caller_is_recognized_in_subjects_and_policies() {
     let mut caller = caller();
     caller.principal = format!("machine:{ETL}");
+    caller.groups.push(r"group:corp/CORP\admins".to_owned());
     for (text, expected) in [
+        (r"group:corp/CORP\admins".to_owned(), true),
+        (r#"permit(principal in Group::"corp/CORP\\admins", action, resource);"#.to_owned(), true),
+        (r#"permit(principal in Group::"corp/CORP\\users", action, resource);"#.to_owned(), false),
         (format!("machine:{ETL}"), true),
         (format!("permit(principal == Service::\"machine/{ETL}\", action, resource);"), true),
         ("group:corp/admins".to_owned(), true),
