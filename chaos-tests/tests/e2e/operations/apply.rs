@@ -252,6 +252,19 @@ async fn a_change_is_requested_once_and_a_later_run_completes_it() {
     assert_settled(&fixture, "-f config").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_role_that_the_caller_would_get_too_late_stops_the_run_before_any_change() {
+    let fixture = ShellFixture::new().await;
+    let prepare = r#"strongroom token create ann --role admin,auditor -o name > ann
+        echo "binding = [{ subject = 'token:$(cut -d. -f2 ann)', role = 'officer' }]" > role.toml
+        printf '%s\n' "machine = [{ name = 'etl' }]" "key = [{ name = 'orders' }]" > key.toml"#;
+    fixture.admin(prepare, 0).await;
+    let apply = "strongroom --token-file ann apply --yes -f role.toml";
+    let printed = fixture.admin(&format!("{apply} -f key.toml"), 2).await;
+    assert!(printed.contains("nothing was changed") && printed.contains("key.toml:2"), "{printed}");
+    fixture.admin(&format!("{apply}; {apply} -f key.toml"), 0).await;
+}
+
 /// Files with `objects` objects: namespaces, each with 33 keys, machines and bindings.
 fn many_objects(objects: usize) -> String {
     let mut text = String::new();

@@ -82,14 +82,17 @@ pub(super) async fn run(
         changed_settings,
     };
     let progress = count_progress("checking", steps.len());
-    let trials = steps.iter().filter_map(|step| Some((step, context.trial(step)?)));
-    let trials = trials.map(|(step, (request, substitute))| async move {
+    // A denial is certain only up to the first step that may give the caller more access.
+    let first_grant = steps.iter().position(|step| may_give_access(step, state, caller));
+    let trials =
+        steps.iter().enumerate().filter_map(|(at, step)| Some((at, step, context.trial(step)?)));
+    let trials = trials.map(|(at, step, (request, substitute))| async move {
         let response = async { client.call::<Value>(request?.query("dry_run", true)).await };
-        (step, substitute, response.await)
+        (step, substitute, first_grant.is_none_or(|first| at <= first), response.await)
     });
     let mut trials = stream::iter(trials).buffered(CONCURRENT_REQUESTS);
     let mut rejections = Rejections::default();
-    while let Some((step, substitute, response)) = trials.next().await {
+    while let Some((step, substitute, is_certain, response)) = trials.next().await {
         progress.inc(1);
         let problem = match response {
             Ok(_) => None,
@@ -104,12 +107,12 @@ pub(super) async fn run(
             }
         };
         let is_denied = problem.as_ref().is_some_and(|problem| problem.code == Code::Forbidden);
-        if substitute == Substitute::Namespace {
+        if is_certain && substitute == Substitute::Namespace {
             rejections.denied.extend(missing_cluster_role(caller, step, is_denied));
         }
         let Some(problem) = problem else { continue };
         if is_denied {
-            let counts = matches!(substitute, Substitute::None | Substitute::Caller);
+            let counts = is_certain && matches!(substitute, Substitute::None | Substitute::Caller);
             rejections.denied.extend(counts.then(|| describe(step, &problem)));
         } else if INVALID.contains(&problem.code)
             || (problem.code == Code::NotFound && substitute != Substitute::Namespace)
@@ -118,9 +121,6 @@ pub(super) async fn run(
         {
             rejections.invalid.push(describe(step, &problem));
         }
-    }
-    if steps.iter().any(|step| may_give_access(step, state, caller)) {
-        rejections.denied.clear();
     }
     rejections.invalid.dedup();
     Ok(rejections)

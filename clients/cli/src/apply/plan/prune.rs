@@ -122,6 +122,10 @@ fn reason_to_keep(
 /// Whether a subject or a policy names the caller or one of the caller's groups.
 pub(in crate::apply) fn names_caller(caller: &Caller, text: &str) -> bool {
     let mut own = std::iter::once(&caller.principal).chain(&caller.groups);
+    // These escapes can spell any id.
+    if [r"\u{", r"\x", r"\'"].iter().any(|escape| text.contains(escape)) {
+        return true;
+    }
     own.any(|subject| {
         let id = without_kind(subject);
         // A policy escapes these characters, which occur in ids such as `corp/CORP\admins`.

@@ -312,6 +312,7 @@ fn the_caller_is_recognized_in_subjects_and_policies() {
     caller.principal = format!("machine:{ETL}");
     caller.groups.push(r"group:corp/CORP\admins".to_owned());
     for (text, expected) in [
+        (r#"permit(principal in Group::"corp/\u{61}dmins", action, resource);"#.to_owned(), true),
         (r"group:corp/CORP\admins".to_owned(), true),
         (r#"permit(principal in Group::"corp/CORP\\admins", action, resource);"#.to_owned(), true),
         (r#"permit(principal in Group::"corp/CORP\\users", action, resource);"#.to_owned(), false),
