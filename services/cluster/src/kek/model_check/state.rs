@@ -31,9 +31,9 @@ pub(super) struct State {
 
 impl State {
     /// Returns a cluster in which every member has its role in Raft and has imported the first KEK.
-    pub(super) fn at_rest(replicated: Arc<Replicated>) -> Self {
+    pub(super) fn at_rest(replicated: &Arc<Replicated>) -> Self {
         let mut state = Self {
-            replicated: Arc::clone(&replicated),
+            replicated: Arc::clone(replicated),
             raft_voters: BitSet::default(),
             raft_learners: BitSet::default(),
             lost: BitSet::default(),

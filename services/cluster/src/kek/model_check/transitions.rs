@@ -46,7 +46,7 @@ impl Model for Protocol {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State::at_rest(lock(&self.table).bootstrap(self.scenario.members))]
+        vec![State::at_rest(&lock(&self.table).bootstrap(self.scenario.members))]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -205,7 +205,7 @@ impl Protocol {
                 self.commit(state, Entry::Acknowledge(epoch, me));
             }
             ReconcileStep::Acknowledge(epoch) => {
-                self.commit(state, Entry::Acknowledge(epoch, me))?
+                self.commit(state, Entry::Acknowledge(epoch, me))?;
             }
             ReconcileStep::Destroy(epoch) => state.set_held(me, epoch, false),
             ReconcileStep::MakeEpoch => {
