@@ -48,4 +48,5 @@ mod suspended;
 mod tokens;
 mod tombstones;
 mod transit;
+mod usage;
 mod xks;

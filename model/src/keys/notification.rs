@@ -5,6 +5,7 @@ use model_types::{KeyId, Time};
 use super::record_keys::WHOLE_KEY;
 use super::state::{Key, KeyState, KeyVersion};
 use crate::machine::tables::{self, parse_version_at};
+use crate::operations::counters::CombinedUsage;
 
 /// Notifies caches and indexes that a key was changed or used.
 #[derive(Debug)]
@@ -35,6 +36,10 @@ impl KeyNotification {
             tables::USAGE => {
                 let (id, _) = version().filter(|(_, version)| *version == WHOLE_KEY)?;
                 Some(Self::Used(id, trust::decode::<crate::Usage>(value).ok()?.last?))
+            }
+            tables::COMBINED_USAGE => {
+                let id = KeyId(record[1..].try_into().ok()?);
+                Some(Self::Used(id, trust::decode::<CombinedUsage>(value).ok()?.total.last?))
             }
             _ => None,
         }

@@ -147,6 +147,7 @@ pub(crate) const ROOT_USE: u8 = 137;
 pub(crate) const ACME_ORDER_DETAILS: u8 = 138;
 pub(crate) const ACME_CONTACT: u8 = 139;
 pub(crate) const OPENID_KEY: u8 = 140;
+pub(crate) const COMBINED_USAGE: u8 = 141;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

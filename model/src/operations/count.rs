@@ -6,7 +6,8 @@ use std::collections::btree_map::Entry;
 use model_types::{KeyId, Time, Version};
 
 use super::change::{CommitVerdict, VersionUse};
-use super::view::{self, Count, Usage};
+use super::counters::KeyCounters;
+use super::view::{Count, Usage};
 use crate::SignatureInChange;
 use crate::at::WHOLE_KEY;
 use crate::keys::{self, Key};
@@ -15,17 +16,17 @@ use crate::machine::{ApplyContext, ApplyError, Change, Records, Reject, StateRea
 /// Caches usage counters, so that each record is read and written only once per batch.
 #[derive(Default)]
 pub(super) struct BatchUsage {
-    usage: BTreeMap<(KeyId, Version), Usage>,
+    counters: BTreeMap<KeyId, KeyCounters>,
     /// The keys that encrypted or signed data in this batch, whose limits must be checked.
-    keys: BTreeMap<KeyId, Option<Key>>,
+    keys: BTreeMap<KeyId, Option<Box<Key>>>,
     /// Current keys that were already read, so that they need not be read again.
-    known_keys: BTreeMap<KeyId, Key>,
+    known_keys: BTreeMap<KeyId, Box<Key>>,
     /// The counter values before the current request, for rollback if it exceeds a limit.
     undo: Vec<((KeyId, Version), Usage)>,
 }
 
 impl BatchUsage {
-    pub(super) fn with_keys(known_keys: BTreeMap<KeyId, Key>) -> Self {
+    pub(super) fn with_keys(known_keys: BTreeMap<KeyId, Box<Key>>) -> Self {
         Self { known_keys, ..Self::default() }
     }
 
@@ -48,14 +49,16 @@ impl BatchUsage {
                 Entry::Occupied(occupied) => occupied.into_mut(),
                 Entry::Vacant(vacant) => vacant.insert(match self.known_keys.remove(&used.key) {
                     Some(key) => Some(key),
-                    None => keys::view::key_by_id(records, used.key)?,
+                    None => keys::view::key_by_id(records, used.key)?.map(Box::new),
                 }),
             };
             let verdict = key.as_ref().map_or(CommitVerdict::Stands, |key| {
                 check_limits(key, key_total, (used.version, version_total))
             });
             if verdict != CommitVerdict::Stands {
-                self.usage.extend(self.undo.drain(..).rev());
+                while let Some(((key, version), before)) = self.undo.pop() {
+                    *self.counters(records, key)?.counter(records, version)? = before;
+                }
                 return Ok(verdict);
             }
         }
@@ -71,11 +74,8 @@ impl BatchUsage {
         used: &VersionUse,
         now: Time,
     ) -> Result<Count, StateReadError> {
-        let usage = match self.usage.entry((used.key, version)) {
-            Entry::Occupied(occupied) => occupied.into_mut(),
-            Entry::Vacant(vacant) => vacant.insert(view::usage(records, used.key, version)?),
-        };
-        self.undo.push(((used.key, version), *usage));
+        let usage = self.counters(records, used.key)?.counter(records, version)?;
+        let before = *usage;
         let plus = |count: Count, uses: u16, bytes: u32| Count {
             uses: count.uses.saturating_add(uses.into()),
             bytes: count.bytes.saturating_add(bytes.into()),
@@ -85,7 +85,20 @@ impl BatchUsage {
             protected: plus(usage.protected, used.protected, used.protected_bytes),
             last: Some(now),
         };
-        Ok(usage.protected)
+        let protected = usage.protected;
+        self.undo.push(((used.key, version), before));
+        Ok(protected)
+    }
+
+    fn counters(
+        &mut self,
+        records: &dyn Records,
+        key: KeyId,
+    ) -> Result<&mut KeyCounters, StateReadError> {
+        Ok(match self.counters.entry(key) {
+            Entry::Occupied(occupied) => occupied.into_mut(),
+            Entry::Vacant(vacant) => vacant.insert(KeyCounters::load(records, key)?),
+        })
     }
 }
 
@@ -154,9 +167,10 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn put_counts(&mut self, counts: BatchUsage) -> Result<(), ApplyError> {
-        for ((key, version), usage) in counts.usage {
-            self.draft.put(view::usage_record_key(key, version), &usage);
+        let has_format_7 = !counts.counters.is_empty() && self.has_format_7()?;
+        for counters in counts.counters.into_values() {
+            self.put_counters(counters, has_format_7)?;
         }
-        counts.keys.into_values().flatten().try_for_each(|key| self.flag_rotation_if_needed(key))
+        counts.keys.into_values().flatten().try_for_each(|key| self.flag_rotation_if_needed(*key))
     }
 }

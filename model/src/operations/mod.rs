@@ -8,6 +8,7 @@
 mod apply;
 mod change;
 mod count;
+pub(crate) mod counters;
 mod read_set;
 mod read_set_entry;
 pub(crate) mod view;

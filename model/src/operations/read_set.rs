@@ -32,7 +32,7 @@ pub struct ReadSet {
 #[derive(Default)]
 pub(crate) struct ValidatedReads<'a> {
     /// The keys are kept, because counting their uses needs them again.
-    pub(super) keys: BTreeMap<KeyId, Key>,
+    pub(super) keys: BTreeMap<KeyId, Box<Key>>,
     others: BTreeSet<&'a ReadSetEntry>,
 }
 
@@ -47,14 +47,14 @@ impl<'a> ValidatedReads<'a> {
                 (key.id, key.revision) == (*id, *revision)
                     && (&key.namespace, key.name.as_str()) == (namespace, name.as_str())
             };
-            if self.keys.get(id).is_some_and(is_same) {
+            if self.keys.get(id).is_some_and(|key| is_same(key)) {
                 return Ok(true);
             }
             let key = keys::view::key(records, namespace, name)?;
             let Some(key) = key.filter(|key| (key.id, key.revision) == (*id, *revision)) else {
                 return Ok(false);
             };
-            self.keys.insert(*id, key);
+            self.keys.insert(*id, Box::new(key));
         } else if self.others.insert(entry) && !entry.is_current(records)? {
             self.others.remove(entry);
             return Ok(false);

@@ -4,9 +4,8 @@ use model_types::{KeyId, Time, Version};
 use serde::{Deserialize, Serialize};
 
 pub use super::count::{is_within_limits, may_encrypt_again};
+use super::counters::read_counter;
 use crate::keys::Limits;
-use crate::machine::records::read;
-use crate::machine::tables::{self, record_key};
 use crate::machine::{Records, StateReadError};
 
 /// A number of operations and their total size.
@@ -43,9 +42,5 @@ pub fn key_usage(records: &dyn Records, key: KeyId) -> Result<Usage, StateReadEr
 }
 
 pub fn usage(records: &dyn Records, key: KeyId, version: Version) -> Result<Usage, StateReadError> {
-    Ok(read(records, &usage_record_key(key, version))?.unwrap_or_default())
-}
-
-pub(crate) fn usage_record_key(key: KeyId, version: Version) -> Vec<u8> {
-    record_key(tables::USAGE, &[&key.0, &version.0.to_be_bytes()])
+    read_counter(records, key, version)
 }

@@ -200,7 +200,7 @@ fn usage_is_counted_atomically_per_request() {
     let near_limit =
         Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
     replica.records.insert(
-        operations::view::usage_record_key(key.id, Version::FIRST),
+        operations::counters::single_record_key(key.id, Version::FIRST),
         trust::encode(&near_limit),
     );
     replica.assert_results([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);

@@ -195,6 +195,7 @@ record_types! {
     138 => crate::AcmeOrderDetails,
     139 => Vec<String>,
     140 => crate::OpenidKey,
+    141 => crate::operations::counters::CombinedUsage,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {

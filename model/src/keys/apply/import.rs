@@ -10,7 +10,7 @@ use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::{Key, KeyState, KeyVersion};
 use crate::keys::view;
 use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
-use crate::operations::{self, Usage};
+use crate::operations::Usage;
 
 const IMPORT_KEY_TTL: Span = Span::from_hours(24);
 
@@ -122,7 +122,7 @@ impl ApplyContext<'_> {
                 stored.wrapped = None;
             }
             stored.lifecycle_mut().refresh_state();
-            self.restore_usage(key.id, stored.version, usage);
+            self.restore_usage(key.id, stored.version, usage)?;
             self.add_version(key.id, stored)?;
         }
         key.lifecycle.latest = Some(it.key.latest());
@@ -172,7 +172,7 @@ impl ApplyContext<'_> {
         }
         // A key backup does not include the key's policies.
         (key.lifecycle.rules.revision, key.lifecycle.rules.has_policies) = (self.revision, false);
-        self.restore_usage(key.id, WHOLE_KEY, &it.usage);
+        self.restore_usage(key.id, WHOLE_KEY, &it.usage)?;
         Ok(key)
     }
 
@@ -197,9 +197,12 @@ impl ApplyContext<'_> {
         Ok(key)
     }
 
-    fn restore_usage(&mut self, id: KeyId, version: Version, usage: &Usage) {
-        if *usage != Usage::default() {
-            self.draft.put(operations::view::usage_record_key(id, version), usage);
-        }
+    fn restore_usage(
+        &mut self,
+        id: KeyId,
+        version: Version,
+        usage: &Usage,
+    ) -> Result<(), ApplyError> {
+        if *usage == Usage::default() { Ok(()) } else { self.put_usage(id, version, *usage) }
     }
 }

@@ -76,7 +76,7 @@ impl ApplyContext<'_> {
             for version in (1..=key.primary.0).map(Version) {
                 let mut usage = operations::view::usage(&self.draft, key.id, version)?;
                 usage.protected.uses = usage.protected.uses.max(threshold);
-                self.draft.put(operations::view::usage_record_key(key.id, version), &usage);
+                self.put_usage(key.id, version, usage)?;
             }
             self.flag_rotation_if_needed(key)?;
         }
