@@ -93,6 +93,16 @@ impl Layer {
             .map_err(|error| self.body.read_error(&error))
     }
 
+    /// Lets the cache hold every chunk of this layer.
+    pub(super) fn enlarge_cache(&self) {
+        self.body.replace_cache(self.chunk_index().len().max(1));
+    }
+
+    /// Undoes [`Self::enlarge_cache`] for a sorted run.
+    pub(super) fn shrink_cache(&self) {
+        self.body.replace_cache(RUN_SLOTS);
+    }
+
     /// The bitmap of superseded records.
     pub(super) fn hidden(&self) -> &[u64] {
         &self.hidden
@@ -260,19 +270,23 @@ impl LayerData {
         }
     }
 
+    fn replace_cache(&self, slots: usize) {
+        *self.cache.lock().unwrap_or_else(PoisonError::into_inner) = vec![None; slots];
+    }
+
     fn chunk(&self, number: usize) -> Result<Arc<ParsedChunk>, StateReadError> {
-        let slot;
         {
             let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-            slot = number % cache.len();
-            if let Some((_, body)) =
-                cache[slot].as_ref().filter(|(cached_number, _)| *cached_number == number)
+            if let Some((_, body)) = cache[number % cache.len()]
+                .as_ref()
+                .filter(|(cached_number, _)| *cached_number == number)
             {
                 return Ok(Arc::clone(body));
             }
         }
         let body = Arc::new(self.read(number)?);
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let slot = number % cache.len();
         cache[slot] = Some((number, Arc::clone(&body)));
         Ok(body)
     }

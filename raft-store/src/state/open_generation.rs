@@ -26,6 +26,10 @@ use crate::storage::state_meta::StateMeta;
 /// releases (state format versions 1 and 2). The rest of the sled key is the deleted key.
 const TOMBSTONE_PREFIX_LEN: usize = 2;
 
+/// The newest sorted runs hold the counters of the keys in use, which the next writes must find. Their
+/// chunks stay in memory once read. Each has at most the size of a memtable.
+const FULLY_CACHED_RUNS: usize = 3;
+
 /// The state machine's open database: a snapshot file, a sled directory with the changes since that
 /// snapshot, and a memtable with unflushed changes. Every write also updates a digest of all
 /// records.
@@ -396,8 +400,12 @@ impl OpenGeneration {
         };
         if !memtable.is_empty() {
             hidden.iter().try_for_each(|name| layer.hide_key(name))?;
+            layer.enlarge_cache();
             self.layers.push(layer);
             self.moves += 1;
+            if let Some(older) = self.runs_after(0).iter().rev().nth(FULLY_CACHED_RUNS) {
+                older.shrink_cache();
+            }
         }
         Ok(())
     }
