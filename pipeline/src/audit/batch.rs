@@ -22,6 +22,8 @@ const IN_FLIGHT_MAX: usize = 4;
 /// interval on average, and more batches would cost more CPU time on every node.
 const BATCHES_PER_ROUND_TRIP: u32 = 8;
 const PIPELINED_IN_FLIGHT_MAX: usize = 2 * BATCHES_PER_ROUND_TRIP as usize;
+/// A timer expires about this late, which is most of the interval if the round trip is 10 ms.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The audit record of one request, and the state that its authorization depends on.
 #[derive(Clone, Debug)]
@@ -115,7 +117,8 @@ impl<W> BatchQueue<W> {
 
     /// When the claimed batch should be taken, if not at once.
     pub(crate) fn delay_until(&self) -> Option<Instant> {
-        let start = self.previous_start + self.round_trip? / BATCHES_PER_ROUND_TRIP;
+        let interval = self.round_trip? / BATCHES_PER_ROUND_TRIP;
+        let start = self.previous_start + interval.saturating_sub(TIMER_RESOLUTION);
         let may_grow = !self.in_flight.is_empty() && self.pending.len() < RECORDS_MAX;
         (may_grow && start > Instant::now()).then_some(start)
     }
@@ -295,7 +298,7 @@ pub(crate) mod tests {
         for _ in 0..PIPELINED_IN_FLIGHT_MAX {
             assert_eq!(next_batch(&mut queue), Some((1, 1)));
             push_records(&mut queue, 1);
-            assert_eq!(queue.delay_until(), Some(Instant::now() + Duration::from_millis(5)));
+            assert_eq!(queue.delay_until(), Some(Instant::now() + Duration::from_millis(4)));
         }
         assert_eq!(next_batch(&mut queue), None);
         push_records(&mut queue, RECORDS_MAX);
