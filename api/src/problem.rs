@@ -433,6 +433,7 @@ impl From<Error> for Problem {
             Error::LimitReached | Error::BoundReached => Self::with_detail(Code::LimitReached, error.to_string()),
             Error::NotBackedUp => Self::with_detail(Code::NotBackedUp, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
+            Error::SigningTokenUnavailable(reason) => Self::with_detail(Code::HsmUnavailable, reason),
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),
             Error::Internal(cause) => Self::internal(cause),

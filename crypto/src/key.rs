@@ -24,6 +24,7 @@ mod signing_input;
 mod symmetric;
 #[cfg(test)]
 pub(crate) mod tests;
+mod token_signature;
 mod vault;
 mod wrap;
 mod xwing;
@@ -41,6 +42,7 @@ pub(crate) use self::identifier::identifier;
 pub use self::oaep::OaepOptions;
 pub use self::public::{PublicKey, spki_from_pem};
 pub use self::signing_input::SigningInput;
+pub use self::token_signature::{PendingSignature, TokenInput, TokenMechanism};
 use crate::{CryptoError, CryptographicFailure, LockedMemory, SecretBytes};
 
 /// A symmetric or private key.

@@ -13,10 +13,11 @@ mod request;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod to_be_signed;
 
 use std::ops::Range;
 
-use model_types::{Algorithm, Encoding, Family, Purpose, Scheme};
+use model_types::{Algorithm, Family, Purpose, Scheme};
 use x509_parser::time::ASN1Time;
 
 pub use self::chain::Chain;
@@ -28,8 +29,9 @@ pub use self::request::{
     CertificateRequest, RequestError, RequestedName, certifiable_key, is_certifiable, request_pem,
 };
 pub use self::subject::Subject;
+pub use self::to_be_signed::ToBeSigned;
 use crate::encoding::der::{self, constructed, element, sequence};
-use crate::key::{Key, SigningInput, identifier};
+use crate::key::{PublicKey, identifier};
 use crate::{CryptoError, encoding::pem};
 
 const CERTIFICATE: &str = "CERTIFICATE";
@@ -62,13 +64,17 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
 ];
 
 /// Creates a certificate signing request for `key`, in PEM.
-pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
+pub fn csr(
+    key: &PublicKey,
+    purpose: Purpose,
+    subject: &Subject,
+) -> Result<ToBeSigned, CryptoError> {
     // Request the `KeyUsage` extension only for a key that both signs and encrypts, because a CA
     // cannot tell from the public key that it is also used for encryption.
     let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
     let extensions: Vec<u8> =
         usage.into_iter().chain(alternative_names(subject)).flatten().collect();
-    sign_request(key, subject, &extensions)
+    encode_request(key, subject, &extensions)
 }
 
 /// Encodes a certificate in PEM.
@@ -81,8 +87,11 @@ pub fn revocation_list_pem(der: &[u8]) -> String {
     pem::encode("X509 CRL", der)
 }
 
-fn sign_request(key: &Key, subject: &Subject, extensions: &[u8]) -> Result<String, CryptoError> {
-    let signer = Signer::for_key(key)?;
+fn encode_request(
+    key: &PublicKey,
+    subject: &Subject,
+    extensions: &[u8],
+) -> Result<ToBeSigned, CryptoError> {
     let requested = (!extensions.is_empty()).then(|| {
         let extensions = element(der::SET, &[&sequence(&[extensions])]);
         sequence(&[&element(der::OID, &[EXTENSION_REQUEST]), &extensions])
@@ -90,23 +99,21 @@ fn sign_request(key: &Key, subject: &Subject, extensions: &[u8]) -> Result<Strin
     let request = sequence(&[
         &der::unsigned(&[0]),
         &subject.name,
-        &key.public()?.spki(),
+        &key.spki(),
         &element(constructed(0), &[&requested.unwrap_or_default()]),
     ]);
-    Ok(pem::encode("CERTIFICATE REQUEST", &signer.sign(&request)?))
+    ToBeSigned::new(key.algorithm(), "CERTIFICATE REQUEST", |_| request)
 }
 
 /// Creates a self-signed PEM certificate with a random serial number. `valid` gives `notBefore` and
 /// `notAfter` in Unix seconds.
 pub fn self_signed(
-    key: &Key,
+    public: &PublicKey,
     purpose: Purpose,
     subject: &Subject,
     valid: Range<u64>,
     is_ca: bool,
-) -> Result<String, CryptoError> {
-    let signer = Signer::for_key(key)?;
-    let public = key.public()?;
+) -> Result<ToBeSigned, CryptoError> {
     let (from, until) = time(valid.start)
         .zip(time(valid.end))
         .filter(|_| !valid.is_empty())
@@ -132,40 +139,18 @@ pub fn self_signed(
         ),
         &alternative_names(subject).unwrap_or_default(),
     ]);
-    let certificate = sequence(&[
-        &element(constructed(0), &[&der::unsigned(&[2])]),
-        &der::unsigned(&serial),
-        &signer.identifier,
-        &subject.name,
-        &sequence(&[&from, &until]),
-        &subject.name,
-        &public.spki(),
-        &element(constructed(3), &[&extensions]),
-    ]);
-    Ok(pem::encode(CERTIFICATE, &signer.sign(&certificate)?))
-}
-
-struct Signer<'a> {
-    key: &'a Key,
-    scheme: Scheme,
-    identifier: Vec<u8>,
-}
-
-impl<'a> Signer<'a> {
-    fn for_key(key: &'a Key) -> Result<Self, CryptoError> {
-        let algorithm = key.algorithm();
-        let unsupported = CryptoError::Unsupported { algorithm, operation: "sign" };
-        let (scheme, content) = signature_of(algorithm).ok_or(unsupported)?;
-        Ok(Self { key, scheme, identifier: sequence(&[&content]) })
-    }
-
-    fn signature(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
-        self.key.sign(self.scheme, SigningInput::Message(signed), &[], Encoding::Der)
-    }
-
-    fn sign(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
-        Ok(sequence(&[signed, &self.identifier, &der::bit_string(&self.signature(signed)?)]))
-    }
+    ToBeSigned::new(public.algorithm(), CERTIFICATE, |identifier| {
+        sequence(&[
+            &element(constructed(0), &[&der::unsigned(&[2])]),
+            &der::unsigned(&serial),
+            identifier,
+            &subject.name,
+            &sequence(&[&from, &until]),
+            &subject.name,
+            &public.spki(),
+            &element(constructed(3), &[&extensions]),
+        ])
+    })
 }
 
 fn signature_of(algorithm: Algorithm) -> Option<(Scheme, Vec<u8>)> {

@@ -46,10 +46,11 @@ pub use key_service::{
     DecapsulateItem, DecryptItem, Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions,
     FetchedMaterial, FetchedObject, ImportItem, ImportKeyOptions, ImportParameters, InventoryEntry,
     InventoryFilter, InventoryPage, KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping,
-    MacItem, MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
-    PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem, Signable, StoredChain,
-    TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem, VerifyMacItem,
-    VersionDetails, WrapItem, WrappedImport, XksCiphertext, XksKeyMetadata,
+    MacItem, MaterialSource, MigratedKey, MigratedVersion, NewKey, NewLinkedKey, NewTransitKey,
+    ObjectTemplate, PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem,
+    Signable, StoredChain, TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem,
+    VerifyItem, VerifyMacItem, VersionDetails, WrapItem, WrappedImport, XksCiphertext,
+    XksKeyMetadata,
 };
 
 pub use access_service::messages as access;
@@ -88,3 +89,4 @@ pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;
 pub use requests::sealing::{OperationResult, Recipient, SecretOutput};
 pub use services::{Services, new_certificate_service};
+pub use signing_tokens::{LinkSource, TokenObject};

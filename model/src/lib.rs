@@ -76,6 +76,7 @@ pub mod view {
     pub use crate::joins::view::*;
     pub use crate::kek::view::*;
     pub use crate::keys::follow_up::key_follow_up;
+    pub use crate::keys::link::{key_link, linked_versions};
     pub use crate::keys::view::*;
     pub use crate::kits::view::*;
     pub use crate::members::view::*;

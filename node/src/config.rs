@@ -21,6 +21,7 @@ mod protocols;
 mod proxies;
 mod reader;
 mod seal;
+mod signing_tokens;
 mod traces;
 mod values;
 
@@ -98,6 +99,7 @@ pub(crate) struct Config {
     /// User-supplied TLS files. If absent, the cluster's own CA issues and renews the certificate.
     pub(crate) tls: Option<TlsFiles>,
     pub(crate) hsm: HsmConfig,
+    pub(crate) signing_tokens: Vec<::signing_tokens::TokenSettings>,
     /// Limits for the cache of unwrapped keys, which is used while this node is leader.
     pub(crate) cache: CacheOptions,
     pub(crate) raft: RaftTimes,
@@ -314,6 +316,13 @@ impl Config {
             hsm::read(&mut reader, &mut root, proxy.clone())
         };
 
+        // An arbiter signs nothing, so it reports these sections as unknown.
+        let signing_tokens = if is_arbiter {
+            Vec::new()
+        } else {
+            signing_tokens::read(&mut reader, &mut root, data_dir.as_deref())
+        };
+
         let mut section = reader.section(&mut root, "cache", false);
         let cache = CacheOptions {
             keys: reader.defaulted(&mut section, "keys", "10000", |text| {
@@ -401,6 +410,7 @@ impl Config {
                     None => None,
                 },
                 hsm: hsm?,
+                signing_tokens,
                 cache,
                 raft,
                 reserve,

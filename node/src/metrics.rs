@@ -35,6 +35,7 @@ fn all() -> impl Iterator<Item = &'static dyn AnyMetric> {
         audit_service::METRICS,
         outbound::METRICS,
         hsm::METRICS,
+        signing_tokens::METRICS,
         raft_store::METRICS,
     ];
     crates.into_iter().chain([METRICS, process::METRICS]).flatten().copied()

@@ -26,6 +26,7 @@ mod restore_pause;
 mod seeds;
 mod serve;
 mod signals;
+mod signing_members;
 mod stage;
 mod waiting;
 

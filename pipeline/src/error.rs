@@ -116,6 +116,9 @@ pub enum Error {
          the backup with `strongroom status`"
     )]
     NotBackedUp,
+    /// No member could sign with a linked key's token. Only state format 7 has such keys.
+    #[error("{0}")]
+    SigningTokenUnavailable(String),
 }
 
 impl From<model::StateReadError> for Error {
@@ -227,7 +230,7 @@ impl Error {
             Self::IdempotencyKeyReused => "idempotency_key_reused",
             Self::Cryptographic | Self::TooFewSigners { .. } => "cryptographic_failure",
             Self::RateLimited(_) => "rate_limited",
-            Self::HsmUnavailable => "hsm_unavailable",
+            Self::HsmUnavailable | Self::SigningTokenUnavailable(_) => "hsm_unavailable",
             Self::StorageFull => "storage_full",
             Self::Internal(_) => "internal",
             Self::DryRun => "dry_run",

@@ -91,8 +91,10 @@ pub(crate) fn subject(bytes: &[u8]) -> bool {
     let alternatives: Vec<_> = alternatives.lines().map(str::to_owned).collect();
     let Ok(subject) = Subject::parse(name, &alternatives) else { return false };
     let key = Key::new(Algorithm::Ed25519, secret(&[7; 32]));
+    let public = key.public().expect("every seed is a key");
     let certificate =
-        x509::self_signed(&key, model_types::Purpose::SignVerify, &subject, 0..1, false)
+        x509::self_signed(&public, model_types::Purpose::SignVerify, &subject, 0..1, false)
+            .and_then(|certificate| certificate.signed_pem(&key))
             .expect("a parsed subject can be signed");
     Chain::parse_pem(&certificate).expect("a generated certificate parses");
     true

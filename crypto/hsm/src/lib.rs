@@ -29,6 +29,7 @@ mod pin;
 mod pkcs11;
 mod pool;
 mod probe;
+pub mod signing;
 mod slot;
 mod slow_hash;
 mod spki;

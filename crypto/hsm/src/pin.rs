@@ -14,7 +14,7 @@ use secrecy::SecretString;
 
 use crate::error::OpenError;
 
-pub(crate) use attempt::{LoginAttempt, LoginOutcome, LoginTarget};
+pub(crate) use attempt::{LoginAttempt, LoginOutcome, LoginTarget, shared_fingerprint};
 pub(crate) use provider::PinProvider;
 
 const LINE_BREAKS: [char; 2] = ['\r', '\n'];

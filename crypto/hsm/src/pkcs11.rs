@@ -28,6 +28,8 @@ mod profile;
 mod session;
 mod shared;
 mod shares;
+mod signing_helper;
+mod signing_session;
 mod softhsm;
 mod software;
 mod stored_keks;
@@ -35,4 +37,5 @@ mod templates;
 mod token;
 
 pub(crate) use self::probe::Inspection;
+pub use self::signing_helper::serve_signing_token;
 pub(crate) use self::token::Pkcs11Token;

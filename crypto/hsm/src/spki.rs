@@ -1,4 +1,4 @@
-//! DER encoding of RSA and P-256 public keys as `SubjectPublicKeyInfo` (RFC 5280, RFC 8017, RFC
+//! DER encoding of RSA and elliptic-curve public keys as `SubjectPublicKeyInfo` (RFC 5280, RFC 8017, RFC
 //! 5480), and of ECDSA signatures.
 //!
 //! PKCS#11 returns only their raw components, such as the modulus and exponent. This is not a
@@ -18,6 +18,7 @@ const RSA_ALGORITHM: [u8; 15] =
 
 const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
+const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 
 /// Checks that every type of token can wrap a KEK to this `SubjectPublicKeyInfo`.
@@ -33,6 +34,16 @@ pub(crate) fn p256(point: &[u8]) -> Option<Vec<u8>> {
         point => point,
     };
     (point.len() == 65 && point[0] == 4).then(|| [&P256_HEAD[..], point].concat())
+}
+
+/// Encodes `CKA_EC_PARAMS` and `CKA_EC_POINT` as a `SubjectPublicKeyInfo`, without checking them.
+pub(crate) fn elliptic_curve(parameters: &[u8], point: &[u8]) -> Vec<u8> {
+    const EC_PUBLIC_KEY: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01";
+    // A bare point starts with the tag of an OCTET STRING too, so only its length identifies it.
+    let is_bare = [65, 97, 133].contains(&point.len());
+    let point = take(point, OCTET_STRING).filter(|_| !is_bare).map_or(point, |(inner, _)| inner);
+    let algorithm = element(SEQUENCE, &[EC_PUBLIC_KEY, parameters].concat());
+    element(SEQUENCE, &[algorithm, element(BIT_STRING, &[&[0], point].concat())].concat())
 }
 
 pub(crate) fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
@@ -131,6 +142,9 @@ mod tests {
         let octets = [&[4, 65][..], key.public_key().as_ref()].concat();
         assert_eq!(p256(&octets).unwrap(), der.as_ref());
         assert_eq!(p256(&octets[..40]), None);
+        for point in [&octets[..], key.public_key().as_ref()] {
+            assert_eq!(elliptic_curve(&P256_HEAD[13..23], point), der.as_ref());
+        }
     }
 
     #[test]

@@ -20,14 +20,14 @@ pub struct DigestInput<'a> {
     pub encoding: Encoding,
 }
 
-enum Prepared {
+pub(super) enum Prepared {
     Rsa(Padding),
     /// The curve's default scheme, and the digest resized for it.
     Ecdsa(Scheme, Vec<u8>),
 }
 
 impl DigestInput<'_> {
-    fn prepare(self, algorithm: Algorithm) -> Result<Prepared, CryptoError> {
+    pub(super) fn prepare(self, algorithm: Algorithm) -> Result<Prepared, CryptoError> {
         let unsupported =
             CryptoError::Unsupported { algorithm, operation: "sign this input with this scheme" };
         if !algorithm.signing_schemes().contains(&self.scheme)

@@ -83,6 +83,15 @@ impl Curve {
         scalar(&EcdsaKeyPair::from_private_key_der(self.signing, sec1).ok()?)
     }
 
+    /// Encodes a signature whose two numbers have the length of a scalar.
+    pub(super) fn encode(&self, r: &[u8], s: &[u8], encoding: Encoding) -> Vec<u8> {
+        let s = self.low_s(s);
+        match encoding {
+            Encoding::Raw | Encoding::Jws => [r, &s].concat(),
+            Encoding::Der => der::sequence(&[&der::unsigned(r), &der::unsigned(&s)]),
+        }
+    }
+
     /// Returns the smaller of `s` and `n - s`. A signature is public, so this need not take constant time.
     fn low_s(&self, s: &[u8]) -> Vec<u8> {
         let mut negated = hex::decode(self.order).expect("the order is hexadecimal");
@@ -155,11 +164,7 @@ impl EcdsaKey {
         let signature = self.pair.sign_digest(&self.curve.digest(scheme, input)?).ok()?;
         let raw = signature.as_ref();
         let (r, s) = raw.split_at(raw.len() / 2);
-        let s = self.curve.low_s(s);
-        Some(match encoding {
-            Encoding::Raw | Encoding::Jws => [r, &s].concat(),
-            Encoding::Der => der::sequence(&[&der::unsigned(r), &der::unsigned(&s)]),
-        })
+        Some(self.curve.encode(r, s, encoding))
     }
 }
 

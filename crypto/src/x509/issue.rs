@@ -1,4 +1,4 @@
-//! Encodes and signs what a certificate authority issues: certificates and revocation lists (RFC 5280).
+//! Encodes what a certificate authority issues: certificates and revocation lists (RFC 5280).
 
 use std::net::IpAddr;
 use std::ops::Range;
@@ -8,14 +8,14 @@ use model_types::{
 };
 
 use super::{
-    AUTHORITY_KEY_IDENTIFIER, BASIC_CONSTRAINTS, CRL_SIGN, CertificateFacts, DIGITAL_SIGNATURE,
-    KEY_CERT_SIGN, KEY_ENCIPHERMENT, NameConstraints, SUBJECT_ALTERNATIVE_NAME,
-    SUBJECT_KEY_IDENTIFIER, Signer, Subject, TRUE, extension, key_usage_extension, sign_request,
-    signature_of, time,
+    AUTHORITY_KEY_IDENTIFIER, BASIC_CONSTRAINTS, CERTIFICATE, CRL_SIGN, CertificateFacts,
+    DIGITAL_SIGNATURE, KEY_CERT_SIGN, KEY_ENCIPHERMENT, NameConstraints, SUBJECT_ALTERNATIVE_NAME,
+    SUBJECT_KEY_IDENTIFIER, Subject, TRUE, ToBeSigned, encode_request, extension,
+    key_usage_extension, time,
 };
 use crate::CryptoError;
 use crate::encoding::der::{self, constructed, element, primitive, sequence};
-use crate::key::{Key, PublicKey};
+use crate::key::PublicKey;
 
 const CRL_NUMBER: &[u8] = b"\x55\x1d\x14";
 const REASON_CODE: &[u8] = b"\x55\x1d\x15";
@@ -82,13 +82,12 @@ impl Holder<'_> {
     }
 }
 
-/// Returns the certificate in DER. Without `issuer`, it is self-signed.
+/// Encodes a certificate for a signer with this algorithm. Without `issuer`, it is self-signed.
 pub fn issue(
-    key: &Key,
+    algorithm: Algorithm,
     issuer: Option<&CertificateFacts>,
     new: &NewCertificate<'_>,
-) -> Result<Vec<u8>, CryptoError> {
-    let signer = Signer::for_key(key)?;
+) -> Result<ToBeSigned, CryptoError> {
     let own_identifier = key_identifier(new.key);
     let subject = new.holder.subject();
     let mut extensions = match new.holder {
@@ -116,21 +115,23 @@ pub fn issue(
         extensions.extend(extension(CRL_DISTRIBUTION_POINTS, &[], &sequence(&[&point])));
     }
     let (from, until) = time(new.validity.start).zip(time(new.validity.end)).ok_or(BAD_TIME)?;
-    signer.sign(&sequence(&[
-        &element(constructed(0), &[&der::unsigned(&[2])]),
-        &der::unsigned(new.serial.as_bytes()),
-        &signer.identifier,
-        issuer.map_or(&subject, |issuer| &issuer.subject),
-        &sequence(&[&from, &until]),
-        &subject,
-        &new.key.spki(),
-        &element(constructed(3), &[&sequence(&[&extensions])]),
-    ]))
+    ToBeSigned::new(algorithm, CERTIFICATE, |identifier| {
+        sequence(&[
+            &element(constructed(0), &[&der::unsigned(&[2])]),
+            &der::unsigned(new.serial.as_bytes()),
+            identifier,
+            issuer.map_or(&subject, |issuer| &issuer.subject),
+            &sequence(&[&from, &until]),
+            &subject,
+            &new.key.spki(),
+            &element(constructed(3), &[&sequence(&[&extensions])]),
+        ])
+    })
 }
 
-/// Creates the request, in PEM, with which an external CA certifies `key` as an intermediate.
-pub fn authority_csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {
-    sign_request(key, subject, &authority_extensions(&[]))
+/// Encodes the request with which an external CA certifies `key` as an intermediate.
+pub fn authority_csr(key: &PublicKey, subject: &Subject) -> Result<ToBeSigned, CryptoError> {
+    encode_request(key, subject, &authority_extensions(&[]))
 }
 
 /// `path_length` is an INTEGER, or empty for no limit.
@@ -193,7 +194,7 @@ pub struct RevocationList<'a> {
 
 impl RevocationList<'_> {
     /// Encodes the `TBSCertList`, which is the part of the CRL that is signed.
-    pub fn encode(&self) -> Result<Vec<u8>, CryptoError> {
+    pub fn encode(&self) -> Result<ToBeSigned, CryptoError> {
         let mut entries = Vec::new();
         for &(serial, revoked_at, reason) in self.entries {
             // An unspecified reason is left out (RFC 5280, section 5.3.1).
@@ -208,35 +209,20 @@ impl RevocationList<'_> {
             &authority_key_identifier(&self.issuer.issuer_identifier()),
             &extension(CRL_NUMBER, &[], &der::unsigned(&self.number.to_be_bytes())),
         ]);
-        Ok(sequence(&[
-            &der::unsigned(&[1]),
-            &signature_identifier(self.algorithm)?,
-            &self.issuer.subject,
-            &time(self.validity.start).ok_or(BAD_TIME)?,
-            &time(self.validity.end).ok_or(BAD_TIME)?,
-            &if entries.is_empty() { entries } else { sequence(&[&entries]) },
-            &element(constructed(0), &[&extensions]),
-        ]))
+        let (this_update, next_update) =
+            time(self.validity.start).zip(time(self.validity.end)).ok_or(BAD_TIME)?;
+        ToBeSigned::new(self.algorithm, "X509 CRL", |identifier| {
+            sequence(&[
+                &der::unsigned(&[1]),
+                identifier,
+                &self.issuer.subject,
+                &this_update,
+                &next_update,
+                &if entries.is_empty() { entries } else { sequence(&[&entries]) },
+                &element(constructed(0), &[&extensions]),
+            ])
+        })
     }
-
-    /// Signs what [`Self::encode`] returned.
-    pub fn sign(key: &Key, encoded: &[u8]) -> Result<Vec<u8>, CryptoError> {
-        Signer::for_key(key)?.signature(encoded)
-    }
-
-    /// Returns the complete list in DER.
-    pub fn assemble(
-        algorithm: Algorithm,
-        encoded: &[u8],
-        signature: &[u8],
-    ) -> Result<Vec<u8>, CryptoError> {
-        Ok(sequence(&[encoded, &signature_identifier(algorithm)?, &der::bit_string(signature)]))
-    }
-}
-
-fn signature_identifier(algorithm: Algorithm) -> Result<Vec<u8>, CryptoError> {
-    let unsupported = CryptoError::Unsupported { algorithm, operation: "sign" };
-    Ok(sequence(&[&signature_of(algorithm).ok_or(unsupported)?.1]))
 }
 
 /// RFC 7093, section 2, method 1.

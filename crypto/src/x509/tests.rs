@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use x509_parser::parse_x509_certificate;
 
 use super::*;
+use crate::key::Key;
 use crate::key::tests::{Mutation, TempFile, key, keys, known_to_openssl, openssl};
 
 const NAME: &str = r"CN=Müller\, Söhne,OU=a\+b,O=Example,L=Köln,ST=NRW,C=DE,DC=example,emailAddress=me@example.com,serialNumber=42";
@@ -18,6 +19,20 @@ fn subject() -> Subject {
         "email:me@example.com",
     ];
     Subject::parse(NAME, &san.map(String::from)).unwrap()
+}
+
+fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
+    super::csr(&key.public()?, purpose, subject)?.signed_pem(key)
+}
+
+fn self_signed(
+    key: &Key,
+    purpose: Purpose,
+    subject: &Subject,
+    valid: Range<u64>,
+    is_ca: bool,
+) -> Result<String, CryptoError> {
+    super::self_signed(&key.public()?, purpose, subject, valid, is_ca)?.signed_pem(key)
 }
 
 fn certificate(name: &str) -> String {

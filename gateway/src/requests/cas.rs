@@ -6,6 +6,7 @@ use model_types::{Algorithm, Export, MachineId, Name, Purpose, ca_key_name};
 use pipeline::{
     ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
 };
+use signing_tokens::LinkSource;
 use values::certificates as messages;
 
 use super::declare::requests;
@@ -16,8 +17,13 @@ requests! {
     |request, services, context|
 
     /// Creates a CA and its key.
-    CreateCa { new: messages::CreateCa } -> ChangeResponse<messages::CertificateAuthority>,
-        on new_ca_attributes(&request.new), services.certificates.create_ca(context, &request.new);
+    CreateCa {
+        new: messages::CreateCa,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        link: Option<Box<LinkSource>>,
+    } -> ChangeResponse<messages::CertificateAuthority>,
+        on new_ca_attributes(&request.new),
+        services.certificates.create_ca_with(context, &request.new, request.link.as_deref());
 
     /// Lists the CAs of a namespace.
     ListCas { page: Page } -> ListPage<messages::CertificateAuthority>,
@@ -43,9 +49,13 @@ requests! {
         options: messages::RollOverCa,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keeps_subject: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        link: Option<Box<LinkSource>>,
     } -> ChangeResponse<messages::CertificateAuthority>,
         on &ca_key_name(&request.ca),
-        services.certificates.roll_over_ca(context, &request.ca, request.options, request.keeps_subject);
+        services.certificates.roll_over_ca(
+            context, &request.ca, request.options, request.keeps_subject, request.link.as_deref(),
+        );
 
     /// Certifies an intermediate CA whose key is elsewhere.
     SignIntermediate { ca: Name, new: messages::SignIntermediate }

@@ -1,13 +1,14 @@
 //! Requests that create, read and change keys.
 
 use access_service::ListPage;
-use key_service::{CompromiseReport, KeyDetails, KeyFilter, NewKey};
+use key_service::{CompromiseReport, KeyDetails, KeyFilter, NewKey, NewLinkedKey};
 use model::{KeyPatch, LifecyclePatch, LifecycleStep};
 use model_types::{Action, KeyName, Span, Version};
 use pipeline::{
     ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
 };
 use serde::{Deserialize, Serialize};
+use signing_tokens::LinkSource;
 
 use super::attributes::creation_attributes;
 use super::declare::requests;
@@ -20,6 +21,15 @@ requests! {
     /// Creates a key.
     CreateKey { new: NewKey } -> ChangeResponse<KeyDetails>,
         on creation_attributes(&request.new), services.keys.create_key(context, &request.new);
+
+    /// Creates a key whose private key stays in a signing token.
+    LinkKey { new: NewLinkedKey } -> ChangeResponse<KeyDetails>,
+        on &request.new.name, services.keys.link_key(context, &request.new);
+
+    /// Adds a version to a linked key. It becomes the primary version unless `stage` is set.
+    LinkVersion { name: KeyName, source: LinkSource, stage: bool } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.link_version(context, &request.name, &request.source, request.stage);
 
     /// Lists the keys.
     ListKeys { filter: KeyFilter, page: Page } -> ListPage<KeyDetails>,

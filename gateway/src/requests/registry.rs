@@ -80,6 +80,6 @@ registry! {
         PutProfile, ListProfiles, ShowProfile, DeleteProfile, IssueCertificate, RevokeIssued,
         CreateAcmeBinding, ListAcmeBindings, DeleteAcmeBinding, ReadAcme, ChangeAcmeAccount,
         CreateAcmeOrder, FinalizeAcmeOrder, RevokeThroughAcme, XksMetadata, XksEncrypt, XksDecrypt,
-        SignIntermediate, PutOpenidKey, ListOpenidKeys, DeleteOpenidKey,
+        SignIntermediate, PutOpenidKey, ListOpenidKeys, DeleteOpenidKey, LinkKey, LinkVersion,
     ]
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use access_service::certificate_requesters;
-use certificate_service::{CaAccess, CaKeyVersion, CaKeys, CertificateService};
+use certificate_service::{CaAccess, CaKeyVersion, CaKeys, CertificateService, LinkTarget};
 use crypto::x509::Chain;
 use futures_util::future::BoxFuture;
-use key_service::KeyService;
-use model::{CreateMachine, RoleHolder};
+use key_service::{KeyService, PreparedLink};
+use model::{CreateMachine, NewLink, RoleHolder};
 use model_types::{KeyName, MachineId, Name, Scope, Version};
-use pipeline::{AuthorizationContext, Error, Pipeline};
+use pipeline::{AuthorizationContext, Error, Pipeline, RequestContext};
+use signing_tokens::{LinkSource, LinkedKey, SigningKey};
 use tokio::time::Instant;
 
 /// Creates a certificate service that signs with the keys of `keys`.
@@ -42,12 +43,35 @@ impl CaKeys for Keys {
         KeyService::certified_version(authz, key, chain)
     }
 
-    fn unwrap<'a>(
+    fn signing_key<'a>(
+        &'a self,
+        CaKeyVersion { key, stored }: &'a CaKeyVersion,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<SigningKey, Error>> {
+        Box::pin(self.0.ca_signing_key(Arc::clone(key), stored.clone(), deadline))
+    }
+
+    fn binding_key<'a>(
         &'a self,
         CaKeyVersion { key, stored }: &'a CaKeyVersion,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Arc<crypto::key::Key>, Error>> {
-        Box::pin(self.0.ca_material(Arc::clone(key), stored.clone(), deadline))
+        Box::pin(self.0.ca_secret(Arc::clone(key), stored.clone(), deadline))
+    }
+
+    fn prepare_link<'a>(
+        &'a self,
+        request: &'a mut RequestContext,
+        target: LinkTarget<'a>,
+        source: &'a LinkSource,
+    ) -> BoxFuture<'a, Result<(LinkedKey, NewLink), Error>> {
+        Box::pin(async move {
+            let PreparedLink { key, link } = match target {
+                LinkTarget::New(name) => self.0.prepare_link(request, name, source).await?,
+                LinkTarget::Existing(key) => self.0.prepare_next_link(request, key, source).await?,
+            };
+            Ok((key, link))
+        })
     }
 }
 

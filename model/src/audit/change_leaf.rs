@@ -160,6 +160,13 @@ fn change_details(change: &Change) -> Details {
             [new_key_details(&it.key), vec![("tags", non_empty_list(it.tags.keys()))], policy]
                 .concat()
         }
+        Change::Key(KeyChange::LinkKey(new)) => {
+            [new_key_details(&new.key), lifecycle_details(&new.life), new.link.details()].concat()
+        }
+        Change::Key(KeyChange::LinkVersion(new)) => {
+            let name = if new.is_staged { "staged" } else { "version" };
+            [vec![(name, text(new.rotation.from.next()))], new.link.details()].concat()
+        }
         Change::Key(KeyChange::SetTags(it)) => vec![("removed_tags", non_empty_list(&it.remove))],
         Change::Key(KeyChange::PutAlias(it)) => {
             vec![("alias", text(&it.name)), ("previous_key", it.previous.as_ref().and_then(text))]

@@ -108,8 +108,12 @@ impl Change {
         }
         matches!(
             self,
-            Self::Ca(CaChange::CreateCa(_) | CaChange::RollOverCa(_))
-                | Self::Exposure(ExposureChange::RotateExposed(_))
+            Self::Ca(
+                CaChange::CreateCa(_)
+                    | CaChange::RollOverCa(_)
+                    | CaChange::CreateLinkedCa(_)
+                    | CaChange::RollOverLinkedCa(_)
+            ) | Self::Exposure(ExposureChange::RotateExposed(_))
                 | Self::Succession(_)
         )
     }

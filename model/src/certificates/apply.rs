@@ -10,13 +10,20 @@ use super::{record_keys as at, view};
 use crate::keys::apply::write::check_version_state;
 use crate::machine::tables::{self, record_key};
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
-use crate::{Key, KeyChange, KeyChangeTarget, KeyVersion, Phase, StoreChain};
+use crate::{Key, KeyChange, KeyChangeTarget, KeyVersion, NewLink, Phase, StoreChain};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_cas(&mut self, change: &CaChange) -> Result<Receipt, ApplyError> {
         match change {
             CaChange::CreateCa(new) => self.create_ca(new)?,
-            CaChange::RollOverCa(rollover) => self.roll_over(rollover)?,
+            CaChange::RollOverCa(rollover) => self.roll_over(rollover, None)?,
+            CaChange::CreateLinkedCa(change) => {
+                self.put_link(change.new.key.id, Version::FIRST, &change.link)?;
+                self.create_ca(&change.new)?;
+            }
+            CaChange::RollOverLinkedCa(change) => {
+                self.roll_over(&change.rollover, Some(&change.link))?
+            }
             CaChange::SetCaCertificate(change) => {
                 let ca = self.load_ca(&change.ca)?;
                 Reject::check_revision(change.expected, Some(ca.revision))?;
@@ -70,7 +77,7 @@ impl ApplyContext<'_> {
         self.add_issuing_key(ca, Version::FIRST, &new.credential)
     }
 
-    fn roll_over(&mut self, change: &RollOverCa) -> Result<(), ApplyError> {
+    fn roll_over(&mut self, change: &RollOverCa, link: Option<&NewLink>) -> Result<(), ApplyError> {
         let ca = self.load_ca(&change.ca)?;
         Reject::check_revision(change.expected, Some(ca.revision))?;
         let mut key = self.load_target_for(&key_target(&ca), Operation::Rotate)?;
@@ -81,6 +88,7 @@ impl ApplyContext<'_> {
         if next > Serial::VERSION_MAX {
             return Err(Reject::WrongState("the CA has as many keys as it can have".into()).into());
         }
+        link.map(|link| self.put_link(key.id, next, link)).transpose()?;
         let wrapped = Some(change.wrapped.clone());
         self.add_version(key.id, KeyVersion::new(next, wrapped, self.now, self.revision))?;
         key.lifecycle.latest = Some(next);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::state::{AcmeAccount, AcmeOrderDetails, CaIssuer, RootId, SignedList};
 use crate::machine::changes;
 use crate::machine::details::{Details, non_empty_list, span, text};
-use crate::{Change, CreateKey, CreateMachine, RoleHolder, WrappedMaterial};
+use crate::{Change, CreateKey, CreateMachine, NewLink, RoleHolder, WrappedMaterial};
 
 changes! {
     /// A change to a CA's keys or revocations.
@@ -20,6 +20,8 @@ changes! {
         RevokeIssued -> (), since 6, reserve true, text false, sensitive [];
         PublishCrl -> (), since 6, reserve true, text false, sensitive [];
         SignIntermediate -> TokenId, since 7, reserve false, text false, sensitive [];
+        CreateLinkedCa -> (), since 7, reserve false, text false, sensitive [];
+        RollOverLinkedCa -> (), since 7, reserve false, text false, sensitive [];
     }
 }
 
@@ -91,6 +93,20 @@ pub struct RollOverCa {
     pub wrapped: WrappedMaterial,
     pub credential: CaCredential,
     pub expected: Option<Revision>,
+}
+
+/// Creates a CA whose key stays in a signing token.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateLinkedCa {
+    pub new: CreateCa,
+    pub link: NewLink,
+}
+
+/// Links another private key to a CA whose key is linked.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RollOverLinkedCa {
+    pub rollover: RollOverCa,
+    pub link: NewLink,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -247,20 +263,19 @@ impl CaChange {
             Self::RevokeIssued(change) => &change.ca,
             Self::PublishCrl(change) => &change.ca,
             Self::SignIntermediate(change) => &change.ca,
+            Self::CreateLinkedCa(change) => &change.new.ca,
+            Self::RollOverLinkedCa(change) => &change.rollover.ca,
         }
     }
 
     pub(crate) fn details(&self) -> Details {
         let own = match self {
-            Self::CreateCa(change) => vec![
-                ("subject", text(&change.subject)),
-                ("algorithm", text(change.key.algorithm)),
-                match &change.issuer {
-                    CaIssuer::SelfSigned => ("parent", None),
-                    CaIssuer::Parent(parent) => ("parent", text(parent)),
-                    CaIssuer::External => ("external", text(true)),
-                },
-            ],
+            Self::CreateCa(change) => change.details(),
+            Self::CreateLinkedCa(change) => [change.new.details(), change.link.details()].concat(),
+            Self::RollOverLinkedCa(change) => {
+                let version = text(change.rollover.from.next());
+                [vec![("version", version)], change.link.details()].concat()
+            }
             Self::RollOverCa(change) => vec![("version", text(change.from.next()))],
             Self::SetCaCertificate(change) => vec![("version", text(change.version))],
             Self::RevokeIssued(change) => return change.details(),
@@ -273,6 +288,20 @@ impl CaChange {
             }
         };
         [vec![("ca", text(&self.ca().name))], own].concat()
+    }
+}
+
+impl CreateCa {
+    fn details(&self) -> Details {
+        vec![
+            ("subject", text(&self.subject)),
+            ("algorithm", text(self.key.algorithm)),
+            match &self.issuer {
+                CaIssuer::SelfSigned => ("parent", None),
+                CaIssuer::Parent(parent) => ("parent", text(parent)),
+                CaIssuer::External => ("external", text(true)),
+            },
+        ]
     }
 }
 
@@ -390,6 +419,12 @@ impl Change {
         let ((key, version), der) = match self {
             Self::Ca(CaChange::CreateCa(change)) => change.credential.parent_signature()?,
             Self::Ca(CaChange::RollOverCa(change)) => change.credential.parent_signature()?,
+            Self::Ca(CaChange::CreateLinkedCa(change)) => {
+                change.new.credential.parent_signature()?
+            }
+            Self::Ca(CaChange::RollOverLinkedCa(change)) => {
+                change.rollover.credential.parent_signature()?
+            }
             Self::Ca(CaChange::SignIntermediate(change)) => {
                 let (key, version) = change.signer;
                 return Some(SignatureInChange { key, version, bytes: change.bytes as usize });

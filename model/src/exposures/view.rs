@@ -87,5 +87,12 @@ pub fn exposed_at(
             since = Some(exposure.at);
         }
     }
+    // The KEK protects no secret of a linked key, except the one from which a CA derives ACME bindings.
+    let has_no_secret = |key: crate::Key| {
+        key.traits.is_linked() && key.purpose != model_types::Purpose::CertificateAuthority
+    };
+    if since.is_some() && crate::view::key_by_id(records, key)?.is_some_and(has_no_secret) {
+        return Ok(None);
+    }
     Ok(since)
 }

@@ -81,6 +81,8 @@ impl ApplyContext<'_> {
             KeyChange::DeleteKey(it) => self.delete_key(&it.target),
             KeyChange::RestoreDeletedKey(it) => self.restore_deleted_key(it),
             KeyChange::RotateOnDemand(it) => self.rotate_on_demand(&it.0),
+            KeyChange::LinkKey(new) => self.link_key(new),
+            KeyChange::LinkVersion(new) => self.link_version(new),
         }
     }
 
@@ -110,6 +112,9 @@ impl ApplyContext<'_> {
         let key = self.load_target_for(target, Operation::Rotate)?;
         objects::check_may_add_version(&key)?;
         check_not_migrating(&key)?;
+        if key.traits.is_linked() {
+            return Err(Reject::linked_key_rotation().into());
+        }
         if key.needs_imports() {
             return Err(Reject::imported_key_rotation().into());
         }

@@ -12,8 +12,8 @@ use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
 use super::step::LifecycleStep;
 use super::transit::TransitProperties;
 use super::{
-    CreateTaggedKey, DeleteAlias, DeleteKey, PutAlias, ReleaseName, RestoreDeletedKey, RestoreName,
-    SetTags,
+    CreateTaggedKey, DeleteAlias, DeleteKey, LinkKey, LinkVersion, PutAlias, ReleaseName,
+    RestoreDeletedKey, RestoreName, SetTags,
 };
 use crate::machine::details::field;
 use crate::machine::{Receipt, changes};
@@ -73,6 +73,9 @@ changes! {
         DeleteKey -> Key, since 6, reserve true, text false, sensitive [];
         RestoreDeletedKey -> Key, since 6, reserve false, text false, sensitive [];
         RotateOnDemand -> Key, since 6, reserve false, text false, sensitive [];
+        LinkKey -> Key, since 7, reserve false, text true,
+            sensitive [change.key.sensitive_fields()];
+        LinkVersion -> Key, since 7, reserve false, text false, sensitive [];
     }
 }
 
@@ -95,6 +98,8 @@ impl KeyChange {
                 | Self::RestoreKey(_)
                 | Self::RestoreKeyWith(_)
                 | Self::RestoreDeletedKey(_)
+                | Self::LinkKey(_)
+                | Self::LinkVersion(_)
         )
     }
 
@@ -110,6 +115,8 @@ impl KeyChange {
             }
             Self::CreateObject(it) => return (&it.object.key.namespace, &it.object.key.name, None),
             Self::CreateTaggedKey(it) => return (&it.key.namespace, &it.key.name, None),
+            Self::LinkKey(new) => return (&new.key.namespace, &new.key.name, None),
+            Self::LinkVersion(new) => (&new.rotation.target, None),
             Self::ReleaseName(it) => (&it.target, None),
             Self::RestoreName(it) => (&it.target, None),
             Self::DeleteKey(it) => (&it.target, None),

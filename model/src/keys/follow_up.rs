@@ -55,7 +55,8 @@ pub fn key_follow_up(records: &dyn Records, key: &Key) -> Result<FollowUp, State
     let mut follow_up = FollowUp::default();
     let primary = view::version(records, key.id, key.primary)?;
     if let Some(primary) = primary.filter(|it| it.wrapped.is_some() && key.may_protect_again()) {
-        let is_inherited = succession.is_some_and(|it| primary.created_at <= it.at);
+        let is_inherited =
+            !key.traits.is_linked() && succession.is_some_and(|it| primary.created_at <= it.at);
         follow_up.needs_rotation = is_inherited || is_exposed(&primary)?;
         follow_up.is_exposed = primary.phase.compromise().is_none() && is_exposed(&primary)?;
     }

@@ -11,6 +11,7 @@ pub(crate) mod follow_up;
 mod given;
 mod import_key;
 mod lifecycle;
+pub(crate) mod link;
 mod names;
 mod notification;
 mod progress;
@@ -50,6 +51,7 @@ pub use lifecycle::{
     Compromise, Edit, ImportMetadata, KeyExtensions, KeyLifecycle, KeyRules, LIFECYCLE_FORMAT,
     LifecyclePatch, Limits, Phase, Retirement, STAGING_FORMAT, Transition,
 };
+pub use link::{DeviceClaims, KeyLink, LinkKey, LinkVersion, LinkedVersion, NewLink};
 pub use names::{DeleteKey, NameStatus, ReleaseName, RestoreDeletedKey, RestoreName};
 pub use notification::KeyNotification;
 pub use progress::BulkRotationProgress;

@@ -70,7 +70,8 @@ impl KeyState {
 /// They are stored as one byte: bit 0 for exportable (the only flag before state format 3), bit 1
 /// for [`Protection::Hsm`], bit 2 for plaintext export, bit 3 for [`Origin::External`], bit 4
 /// for a KMIP object, bit 5 for a derived key, and bit 6 for a convergent one. Bit 7 is reserved: the
-/// AAD of a wrapped key uses it for a version that came from Vault.
+/// AAD of a wrapped key uses it for a version that came from Vault. Bit 2 without bit 0 marks
+/// [`KeyTraits::LINKED`], so a linked version has an AAD that no private key can have.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct KeyTraits {
     pub export: Export,
@@ -82,9 +83,22 @@ pub struct KeyTraits {
 }
 
 impl KeyTraits {
+    /// The properties of every linked key.
+    pub const LINKED: Self = Self {
+        export: Export::None,
+        protection: Protection::Hsm,
+        origin: Origin::Linked,
+        is_kmip_object: false,
+        derivation: KeyDerivation::None,
+    };
+    const LINKED_BITS: u8 = 0b110;
+
     /// Packs the key's immutable properties into one byte of flags. The byte is stored with the
     /// key, and is authenticated when the key material is wrapped.
     pub fn to_bits(self) -> u8 {
+        if self.is_linked() {
+            return Self::LINKED_BITS;
+        }
         u8::from(self.is_exportable())
             | (u8::from(self.protection == Protection::Hsm) << 1)
             | (u8::from(self.export == Export::Plaintext) << 2)
@@ -95,6 +109,9 @@ impl KeyTraits {
     }
 
     pub(super) fn from_bits(number: u8) -> Option<Self> {
+        if number == Self::LINKED_BITS {
+            return Some(Self::LINKED);
+        }
         let export = match number & 0b101 {
             0 => Export::None,
             1 => Export::Sealed,
@@ -114,7 +131,9 @@ impl KeyTraits {
     }
 
     pub(crate) fn since_format(self) -> u16 {
-        if self.is_kmip_object {
+        if self.is_linked() {
+            crate::FORMAT_7
+        } else if self.is_kmip_object {
             KMIP_FORMAT
         } else if self.is_derived() {
             DERIVATION_FORMAT
@@ -138,6 +157,11 @@ impl KeyTraits {
 
     pub fn is_imported(self) -> bool {
         self.origin == Origin::External
+    }
+
+    /// Whether the private key stays in a signing token.
+    pub fn is_linked(self) -> bool {
+        self.origin == Origin::Linked
     }
 }
 
@@ -277,7 +301,7 @@ impl Key {
     /// The first state format that can store this key.
     pub(crate) fn since_format(&self) -> u16 {
         if self.lifecycle.extensions != KeyExtensions::default() {
-            return crate::FORMAT_6;
+            return crate::FORMAT_6.max(self.traits.since_format());
         }
         let is_plain = self.lifecycle.transit == TransitProperties::default();
         let transit = if is_plain { 1 } else { TRANSIT_FORMAT };
@@ -373,15 +397,10 @@ mod tests {
             (0..=255_u8).filter(|it| decode::<KeyTraits>(&encode(it)).is_ok()).collect();
         let released = [0, 1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 15];
         let kmip_objects = released.map(|bits| bits + 16);
-        assert_eq!(
-            read,
-            [
-                released,
-                kmip_objects,
-                released.map(|bits| bits + 32),
-                released.map(|bits| bits + 96)
-            ]
-            .concat()
-        );
+        let derived = [released.map(|bits| bits + 32), released.map(|bits| bits + 96)].concat();
+        let mut expected = [&released[..], &kmip_objects, &derived, &[6]].concat();
+        expected.sort_unstable();
+        assert_eq!(read, expected);
+        assert_eq!(decode::<KeyTraits>(&encode(&6_u8)).unwrap(), KeyTraits::LINKED);
     }
 }

@@ -81,7 +81,7 @@ impl Key {
 
     /// Whether the cluster may generate a new version now.
     pub fn may_generate_versions(&self) -> bool {
-        !self.needs_imports() && !self.is_migrating()
+        !self.needs_imports() && !self.is_migrating() && !self.traits.is_linked()
     }
 
     /// How many messages a version may encrypt, if it uses short random nonces.

@@ -124,6 +124,7 @@ impl ApplyContext<'_> {
         self.check_format(command)?;
         let receipt = self.change(&command.change)?;
         self.count_signature(&command.change)?;
+        self.record_public_keys(&command.change)?;
         let recorded = if has_leaf(command) {
             self.append_change(command, merkle_log::Outcome::Done, Ok(&receipt))?
         } else {

@@ -97,6 +97,13 @@ impl Reject {
         Self::UnsupportedForKey(message.into())
     }
 
+    /// The rejection of any other way to give a linked key a version.
+    pub fn linked_key_rotation() -> Self {
+        let message = "the cluster cannot create material for a linked key: link an object with \
+                       `key link`, or with `--token` for a CA";
+        Self::UnsupportedForKey(message.into())
+    }
+
     /// Returns the outcome that the audit log records for this rejection. It is `Superseded` if the
     /// command conflicted with a concurrent change and will be retried.
     pub(crate) fn outcome(&self) -> merkle_log::Outcome {

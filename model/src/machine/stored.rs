@@ -223,4 +223,8 @@ stored! {
     Acme::AcmeChange::CreateDetailedAcmeOrder,
     Acme::AcmeChange::DeactivateAcmeAuthorization,
     Access::AccessChange::SetOpenidKey,
+    Key::KeyChange::LinkKey,
+    Key::KeyChange::LinkVersion,
+    Ca::CaChange::CreateLinkedCa,
+    Ca::CaChange::RollOverLinkedCa,
 }

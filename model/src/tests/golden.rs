@@ -196,6 +196,8 @@ record_types! {
     139 => Vec<String>,
     140 => crate::OpenidKey,
     141 => crate::operations::counters::CombinedUsage,
+    142 => crate::KeyLink,
+    143 => Time,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {

@@ -53,6 +53,12 @@ pub enum SafeguardOverride {
     },
     /// Names operator keys. The audit log shows these names, so no single caller may choose them.
     OperatorNames(BTreeMap<[u8; 32], String>),
+    /// Links a private key that the cluster has or once had, as a key or a version of this name.
+    LinkAgain {
+        namespace: String,
+        key: String,
+        public_key_hash: [u8; 32],
+    },
 }
 
 impl SafeguardOverride {

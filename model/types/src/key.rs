@@ -34,6 +34,8 @@ words! {
         Generated = "generated",
         /// The key material is imported.
         External = "external",
+        /// The private key stays in a signing token.
+        Linked = "linked",
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -29,11 +30,14 @@ pub(crate) enum Hsm {
     /// Print the HSM's public wrapping key, to register a spare HSM as a recovery kit; the key is
     /// created if it is missing
     EnrolmentKey(HsmOptions),
-    /// Log in to the HSM again with the PIN that it rejected earlier; run this after you change or
+    /// Log in to the HSM or a signing token again with the PIN that it rejected earlier; run this after you change or
     /// unlock the PIN on the HSM
     RetryPin(HsmOptions),
     /// Have the running node encrypt its PIN with the key that `[hsm.seal]` now names
     Reseal(HsmOptions),
+    /// Serve a signing token for the node that has started this process
+    #[command(hide = true)]
+    ServeSigningToken,
 }
 
 #[derive(clap::Args, Debug)]
@@ -49,7 +53,15 @@ pub(crate) fn run(command: &Hsm, global: &GlobalOptions) -> ExitCode {
         Hsm::EnrolmentKey(options) => block_on(async { exit_code(enrolment_key(options).await) }),
         Hsm::RetryPin(options) => block_on(async { exit_code(retry_pin(options).await) }),
         Hsm::Reseal(options) => block_on(async { exit_code(reseal(options).await) }),
+        Hsm::ServeSigningToken => serve_signing_token(),
     }
+}
+
+/// The node reports a lost connection, so this prints nothing.
+fn serve_signing_token() -> ExitCode {
+    let socket = std::io::stdin().as_fd().try_clone_to_owned();
+    let served = socket.and_then(|socket| hsm::signing::serve(&socket.into()));
+    served.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 /// Tests whether the HSM token is usable, and reports that in the output and the exit code.

@@ -86,6 +86,11 @@ fn parse_tombstone(tombstone: &wire::Tombstone) -> Option<Tombstone> {
         destroyed_at: tombstone.destroyed_at.map(|at| Time(at.0)),
         material: tombstone.material.iter().map(parse_material).collect::<Option<_>>()?,
         awaits_import: tombstone.awaits_import,
+        linked_keys: tombstone
+            .linked_keys
+            .iter()
+            .map(|hash| FromHex::from_hex(hash).ok())
+            .collect::<Option<_>>()?,
     })
 }
 

@@ -18,7 +18,7 @@ pub(super) struct ConfigReader<'a> {
 
 /// A TOML table, with a record of the keys looked up so far, so that unknown keys can be reported.
 pub(super) struct Section<'a> {
-    name: &'static str,
+    name: String,
     line: usize,
     table: Option<DeTable<'a>>,
     known_keys: BTreeSet<&'static str>,
@@ -66,7 +66,13 @@ impl<'a> ConfigReader<'a> {
 
     pub(super) fn root(&self) -> Section<'a> {
         let table = Some(self.root.get_ref().clone());
-        Section { name: "", line: 1, table, known_keys: BTreeSet::new(), skip_rest: false }
+        Section {
+            name: String::new(),
+            line: 1,
+            table,
+            known_keys: BTreeSet::new(),
+            skip_rest: false,
+        }
     }
 
     /// Opens a table inside `root`. For a nested table, `name` is the full dotted name, such as
@@ -79,8 +85,13 @@ impl<'a> ConfigReader<'a> {
     ) -> Section<'a> {
         let key = name.rsplit_once('.').map_or(name, |(_, key)| key);
         root.known_keys.insert(key);
-        let mut section =
-            Section { name, line: 0, table: None, known_keys: BTreeSet::new(), skip_rest: false };
+        let mut section = Section {
+            name: name.into(),
+            line: 0,
+            table: None,
+            known_keys: BTreeSet::new(),
+            skip_rest: false,
+        };
         match root.table.as_ref().and_then(|table| table.get_key_value(key)) {
             Some((key, value)) => {
                 section.line = self.line_of(key.span().start);
@@ -99,6 +110,32 @@ impl<'a> ConfigReader<'a> {
             None => {}
         }
         section
+    }
+
+    /// Opens each table inside the optional table `name`, and returns it with its key.
+    pub(super) fn named_sections(
+        &mut self,
+        root: &mut Section<'a>,
+        name: &'static str,
+    ) -> Vec<(String, Section<'a>)> {
+        let mut sections = Vec::new();
+        for (key, value) in self.section(root, name, false).table.unwrap_or_default() {
+            let line = self.line_of(key.span().start);
+            let key = key.into_inner().into_owned();
+            let DeValue::Table(table) = value.into_inner() else {
+                self.add_error(line, format!("{name}.{key} must be in a section [{name}.NAME]"));
+                continue;
+            };
+            let section = Section {
+                name: format!("{name}.{key}"),
+                line,
+                table: Some(table),
+                known_keys: BTreeSet::new(),
+                skip_rest: false,
+            };
+            sections.push((key, section));
+        }
+        sections
     }
 
     pub(super) fn required<T>(

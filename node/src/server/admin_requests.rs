@@ -25,6 +25,7 @@ pub(super) async fn handle_requests(
     replica: &Replica,
     cluster: &ClusterServices,
     dispatcher: &Dispatcher<Services>,
+    signing_tokens: &signing_tokens::SigningTokens,
 ) {
     while let Some(request) = requests.recv().await {
         match request {
@@ -34,7 +35,15 @@ pub(super) async fn handle_requests(
                 let _ = reply.send(Ok(()));
                 return;
             }
-            AdminRequest::RetryPin(reply) => retry_pin(slot, reply),
+            AdminRequest::RetryPin(reply) => {
+                let slot = slot.clone();
+                let signing_tokens = signing_tokens.clone();
+                tokio::spawn(async move {
+                    let own = slot.retry_pin().await;
+                    let signing = signing_tokens.retry_pins().await.map_err(hsm::HsmError::Device);
+                    let _ = reply.send(own.and(signing).map_err(AdminError::from));
+                });
+            }
             AdminRequest::Unfence(reply) => {
                 let label = |node| dispatcher.node_label(node).to_string();
                 let unfenced = replica.lift_fence().await.map(|by| by.map(label));

@@ -13,6 +13,7 @@ use gateway::{Dispatcher, Gateway, Services};
 use key_service::KeyService;
 use pipeline::{NodeInfo, Pipeline};
 use raft_store::{RecoveredReplica, Replica};
+use signing_tokens::SigningTokens;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +27,7 @@ use super::failure::ServerError;
 use super::listeners::ListenerTask;
 use super::node::{NodeContext, StartMode};
 use super::peer_router::{PeerForwarder, PeerRouter};
+use super::signing_members::SigningMembers;
 use crate::admin::{BootstrapResponse, LifecycleState};
 use crate::data_dir::{LocalMembership, REPLICA};
 
@@ -38,6 +40,7 @@ pub(super) struct AssembledNode {
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
     pub(super) keys: KeyService,
+    pub(super) signing_tokens: SigningTokens,
     pub(super) certificates: CertificateService,
     pub(super) access: AccessService,
     pub(super) audit: AuditService,
@@ -120,6 +123,10 @@ pub(super) async fn assemble(
         node.environment.clone(),
     );
     let unwrapper = Unwrapper::new(node.slot.clone());
+    let members =
+        SigningMembers { own_id: local.node, peers: peers.clone(), roster: roster.clone() };
+    let settings = node.config.signing_tokens.clone();
+    let signing_tokens = SigningTokens::new(pipeline.local.clone(), Arc::new(members), settings);
     let keys = KeyService::new(
         pipeline.local.clone(),
         pipeline.requests.clone(),
@@ -127,7 +134,8 @@ pub(super) async fn assemble(
         pipeline.system.clone(),
         unwrapper.clone(),
         node.config.cache,
-    );
+    )
+    .with_signing_tokens(signing_tokens.clone());
     let advertised = &node.config.api.as_ref().unwrap_or(&node.config.peers).advertise;
     let certificates = gateway::new_certificate_service(&pipeline, &keys)
         .with_list_base_url(&node.config.crl.base_url(advertised));
@@ -202,6 +210,7 @@ pub(super) async fn assemble(
         pipeline.local,
         cluster.peer_handler.clone(),
         audit.clone(),
+        signing_tokens.clone(),
         services,
         router.clone(),
     );
@@ -210,6 +219,7 @@ pub(super) async fn assemble(
         roster,
         replica,
         keys,
+        signing_tokens,
         certificates,
         access,
         audit,

@@ -17,6 +17,7 @@ use gateway::{
 };
 use model_types::NodeId;
 use raft_store::RaftHandler;
+use signing_tokens::{SIGNING_MESSAGE_PREFIX, SigningTokens};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use transport::{
@@ -40,6 +41,7 @@ struct ServiceHandlers {
     local: pipeline::LocalState,
     members: PeerHandler,
     audit: AuditService,
+    signing_tokens: SigningTokens,
     services: Services,
     router: Router,
 }
@@ -73,10 +75,12 @@ impl PeerRouter {
         local: pipeline::LocalState,
         members: PeerHandler,
         audit: AuditService,
+        signing_tokens: SigningTokens,
         services: Services,
         router: Router,
     ) {
-        let _ = self.handlers.set(ServiceHandlers { local, members, audit, services, router });
+        let handlers = ServiceHandlers { local, members, audit, signing_tokens, services, router };
+        let _ = self.handlers.set(handlers);
     }
 
     fn raft(&self) -> Result<&RaftHandler, PeerRejection> {
@@ -95,9 +99,12 @@ impl PeerRouter {
     ) -> Result<Bytes, PeerRejection> {
         match (channel, from) {
             (Channel::Forward, PeerCaller::Member(node)) => match request.first() {
-                Some(&(REQUEST_PREFIX | AUDIT_RECORDS_PREFIX | LEGACY_REQUEST_PREFIX))
-                    if self.handlers()?.members.involves_arbiter(NodeId(node)) =>
-                {
+                Some(
+                    &(REQUEST_PREFIX
+                    | AUDIT_RECORDS_PREFIX
+                    | LEGACY_REQUEST_PREFIX
+                    | SIGNING_MESSAGE_PREFIX),
+                ) if self.handlers()?.members.involves_arbiter(NodeId(node)) => {
                     Err(PeerRejection::Denied("an arbiter takes no part in client requests".into()))
                 }
                 Some(&REQUEST_PREFIX) => Ok(gateway::serve_forwarded(
@@ -120,6 +127,13 @@ impl PeerRouter {
                     .handle_peer_request(NodeId(node), &request[1..])
                     .await
                     .map(Bytes::from),
+                Some(&SIGNING_MESSAGE_PREFIX) => {
+                    let tokens = &self.handlers()?.signing_tokens;
+                    let response =
+                        Box::pin(tokens.handle_member(NodeId(node), &request[1..])).await;
+                    let malformed = || PeerRejection::Invalid("a malformed signing request".into());
+                    response.map(Bytes::from).ok_or_else(malformed)
+                }
                 Some(&LEGACY_REQUEST_PREFIX) => {
                     self.handlers()?.legacy_request(request.slice(1..)).await
                 }

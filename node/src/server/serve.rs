@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
 use model_types::LongWait;
+use signing_tokens::HelperCommand;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -117,6 +118,12 @@ pub(super) fn serve(
             earlier_backups::keep_warning(node.config.clone(), replica, node.warnings.clone());
         tasks.spawn(until_stopped(task.boxed()));
     }
+    let warnings = node.warnings.clone();
+    let warn = move |problem: Option<&str>| {
+        warnings.report(cluster_service::WarningKind::SigningTokens, problem.map_or(Ok(()), Err));
+    };
+    let signing_tokens = member.signing_tokens.clone().run(signing_helper(), Box::new(warn));
+    tasks.spawn(until_stopped(signing_tokens.boxed()));
     tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
     tasks.spawn(until_stopped(member.certificates.clone().run_revocation_lists().boxed()));
     tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
@@ -161,6 +168,11 @@ pub(super) fn serve(
     Ok(RunningTasks { listeners, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 
+/// This very program, even if an upgrade has replaced its file.
+fn signing_helper() -> HelperCommand {
+    HelperCommand { program: "/proc/self/exe".into(), arguments: &["hsm", "serve-signing-token"] }
+}
+
 fn options(node: &NodeContext, old_data: Vec<std::path::PathBuf>) -> cluster_service::TaskOptions {
     let certificate = node
         .config
@@ -183,14 +195,14 @@ fn options(node: &NodeContext, old_data: Vec<std::path::PathBuf>) -> cluster_ser
 /// Waits until the server must stop, and returns the reason.
 pub(super) async fn wait_for_stop(
     node: &NodeContext,
-    AssembledNode { replica, cluster, gateway, .. }: &AssembledNode,
+    AssembledNode { replica, cluster, gateway, signing_tokens, .. }: &AssembledNode,
     requests: mpsc::Receiver<AdminRequest>,
     Sysexits { sysexits }: Sysexits,
     stop: &CancellationToken,
 ) -> Result<StopReason, ServerError> {
     Ok(tokio::select! {
         () = stop.cancelled() => StopReason::Requested,
-        () = admin_requests::handle_requests(requests, node, replica, cluster, gateway.dispatcher()) => StopReason::Replaced,
+        () = admin_requests::handle_requests(requests, node, replica, cluster, gateway.dispatcher(), signing_tokens) => StopReason::Replaced,
         removal = cluster.removal_detector.wait() => match removal {
             RejoinReason::Removed => StopReason::Removed,
             RejoinReason::BootstrapFailed => StopReason::BootstrapAbandoned,

@@ -48,6 +48,9 @@ impl OperatorConsent {
             Some(SafeguardOverride::OperatorNames(_)) => {
                 ("naming operators needs", "cluster operators name")
             }
+            Some(SafeguardOverride::LinkAgain { .. }) => {
+                ("linking a private key again needs", "key link --public-key-hash HASH")
+            }
             Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
         let signature_error = |reason: &str| {

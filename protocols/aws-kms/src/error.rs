@@ -269,7 +269,7 @@ fn from_service(error: &Error, needs_enabled_key: bool) -> (Code, String) {
         Error::InvalidPolicy(_) => Code::MalformedPolicyDocument,
         Error::LimitReached | Error::QuotaExceeded(_) => Code::LimitExceeded,
         Error::RateLimited(_) => Code::Throttling,
-        Error::HsmUnavailable => Code::KeyUnavailable,
+        Error::HsmUnavailable | Error::SigningTokenUnavailable(_) => Code::KeyUnavailable,
         Error::ShuttingDown | Error::Superseded | Error::IssuerUnavailable | Error::NotBackedUp => {
             Code::DependencyTimeout
         }

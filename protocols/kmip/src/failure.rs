@@ -145,7 +145,9 @@ fn from_service(error: &Error) -> Failure {
         Error::QuotaExceeded(_) => Reason::Overloaded,
         Error::RateLimited(_) => return retry(Reason::Overloaded),
         Error::NotBackedUp => return retry(Reason::NotBackedUp),
-        Error::HsmUnavailable => return retry(Reason::HsmUnavailable),
+        Error::HsmUnavailable | Error::SigningTokenUnavailable(_) => {
+            return retry(Reason::HsmUnavailable);
+        }
         Error::NotLeader { .. } => {
             return Reason::Internal.because("retry: the cluster has no leader");
         }

@@ -204,6 +204,7 @@ fn from_service(error: &Error) -> (StatusCode, String) {
         | Error::QuotaExceeded(_) => StatusCode::BAD_REQUEST,
         Error::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
         Error::HsmUnavailable
+        | Error::SigningTokenUnavailable(_)
         | Error::StorageFull
         | Error::ShuttingDown
         | Error::AuditDegraded(_)

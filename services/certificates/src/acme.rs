@@ -106,7 +106,8 @@ impl CertificateService {
             Some(binding) => enabled_version(view, binding.secret_from),
             None => Ok(None),
         })?;
-        let material = self.keys.unwrap(&version.ok_or(Error::Unauthenticated)?, deadline).await?;
+        let material =
+            self.keys.binding_key(&version.ok_or(Error::Unauthenticated)?, deadline).await?;
         let context = format!("strongroom acme binding {id}");
         let secret = material.mac_as(Algorithm::HmacSha256, context.as_bytes());
         Ok(SecretBytes::from_zeroizing(secret.map_err(wrapping::internal)?.into()))

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use crypto::x509::Chain;
 use futures_util::future::BoxFuture;
-use model::{CreateMachine, Key, KeyVersion, RoleHolder};
+use model::{CreateMachine, Key, KeyVersion, NewLink, RoleHolder};
 use model_types::{KeyId, KeyName, MachineId, Name, Scope, Version};
-use pipeline::{AuthorizationContext, Error};
+use pipeline::{AuthorizationContext, Error, RequestContext};
+use signing_tokens::{LinkSource, LinkedKey, SigningKey};
 use tokio::time::Instant;
 
 /// One version of a CA's key, still wrapped.
@@ -40,12 +41,34 @@ pub trait CaKeys: Debug + Send + Sync {
         chain: Chain,
     ) -> Result<(Version, Chain), Error>;
 
-    /// Unwraps a version. Release what it signs only after a commit.
-    fn unwrap<'a>(
+    /// Returns a version's private key. Release what it signs only after a commit.
+    fn signing_key<'a>(
+        &'a self,
+        version: &'a CaKeyVersion,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<SigningKey, Error>>;
+
+    /// Returns the key from which a version's ACME bindings derive their secrets.
+    fn binding_key<'a>(
         &'a self,
         version: &'a CaKeyVersion,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Arc<crypto::key::Key>, Error>>;
+
+    /// Finds a private key in a signing token, for a request that is authorized.
+    fn prepare_link<'a>(
+        &'a self,
+        request: &'a mut RequestContext,
+        target: LinkTarget<'a>,
+        source: &'a LinkSource,
+    ) -> BoxFuture<'a, Result<(LinkedKey, NewLink), Error>>;
+}
+
+/// The key that gets a linked version.
+#[derive(Clone, Copy, Debug)]
+pub enum LinkTarget<'a> {
+    New(&'a KeyName),
+    Existing(&'a Key),
 }
 
 /// Checks who may be given certificates. For the escalation check, that right counts as the role

@@ -55,9 +55,8 @@ impl CertificateService {
                 Error::invalid_field("csr", format!("`csr` cannot be used: {error}"))
             })?;
         self.local.read(|view| check_subject(view, &signer, &subject))?;
-        let material = self.keys.unwrap(&signer.version, request.deadline).await?;
         let holder = Holder::ConstrainedAuthority(&subject, &constraints);
-        let signed = self.sign_as(&signer, &material, &key, holder, ttl.into())?;
+        let signed = self.sign_as(&signer, &key, holder, ttl.into(), request.deadline).await?;
         let issued = issued_certificate(&signed, &signer)?;
         request.progress.audit_details = signed_details(&signed);
         request.progress.approval.details = vec![

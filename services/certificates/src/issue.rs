@@ -1,6 +1,6 @@
 //! Issues a certificate under a profile. It is released only after its audit record is committed.
 
-use crypto::key::{Key, PublicKey};
+use crypto::key::PublicKey;
 use crypto::x509::{self, CertificateRequest, Chain, RequestedName};
 use model::{CertificateProfile, RootUse, view};
 use model_types::{Right, Span, Time};
@@ -129,8 +129,7 @@ impl CertificateService {
              (signer, profile, parent): (Signer, _, Option<String>)| async move {
                 let order = order.check(&signer, &profile)?;
                 permit.spend();
-                let material = self.keys.unwrap(&signer.version, deadline).await?;
-                let signed = self.sign_order(&signer, &material, &profile, &order)?;
+                let signed = self.sign_order(&signer, &profile, &order, deadline).await?;
                 let issued = issued_certificate(&signed, &signer)?;
                 let mut pending = PendingResult::with_capacity(1);
                 pending.push(Ok(issued), None, Some(signer.version.id()), signed.der.len());
@@ -141,14 +140,14 @@ impl CertificateService {
         self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
     }
 
-    pub(crate) fn sign_order(
+    pub(crate) async fn sign_order(
         &self,
         signer: &Signer,
-        material: &Key,
         profile: &CertificateProfile,
         CheckedOrder { key, names, lifetime }: &CheckedOrder,
+        deadline: tokio::time::Instant,
     ) -> Result<Signed, Error> {
-        self.sign_as(signer, material, key, names.holder(profile), *lifetime)
+        self.sign_as(signer, key, names.holder(profile), *lifetime, deadline).await
     }
 }
 

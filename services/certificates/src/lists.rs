@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crypto::x509::RevocationList;
+use crypto::x509::{RevocationList, ToBeSigned};
+use futures_util::future::BoxFuture;
 use model::{CaName, IssuingKey, PublishCrl, Records, Revocation, SignedList, view};
 use model_types::{Algorithm, KeyId, Name, Namespace, Span, Time, Version};
 use pipeline::Error;
 use tokio::sync::Mutex;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use crate::CertificateService;
@@ -52,7 +54,7 @@ impl ListSource {
     }
 
     /// Encodes the part of `list` that is signed.
-    fn encode(&self, list: &SignedList) -> Result<Vec<u8>, Error> {
+    fn encode(&self, list: &SignedList) -> Result<ToBeSigned, Error> {
         let listed =
             self.revocations.iter().filter(|revocation| revocation.sequence <= list.through);
         let entries: Vec<_> = listed
@@ -96,7 +98,7 @@ impl CertificateService {
                 return self.assembled_list(id, list.number).await;
             }
             if Instant::now() >= deadline {
-                // The leader cannot sign, because its HSM has failed or the key is disabled.
+                // The leader cannot sign, because its HSM or signing token has failed, or the key is disabled.
                 return Err(Error::HsmUnavailable);
             }
             sleep(FETCH_POLL_INTERVAL).await;
@@ -113,36 +115,45 @@ impl CertificateService {
         let source = self.local.read(|view| ListSource::load(view, id))?;
         let list = source.issuing.list.as_ref().ok_or(Error::HsmUnavailable)?;
         let encoded = source.encode(list)?;
-        if crypto::sha256(&encoded) != list.digest {
+        if crypto::sha256(encoded.bytes()) != list.digest {
             // The CA has just got another certificate, and the leader will sign a new list.
             return Err(Error::HsmUnavailable);
         }
-        let der = RevocationList::assemble(source.algorithm, &encoded, &list.signature);
-        let der: Arc<[u8]> = der.map_err(wrapping::internal)?.into();
+        let der: Arc<[u8]> = encoded.der(&list.signature).into();
         cache.insert(id, (list.number, Arc::clone(&der)));
         Ok(der)
     }
 
-    /// Signs the lists that are due, while this node leads.
+    /// Signs the lists that are due, while this node leads. Each key has its own task, so that a
+    /// failed signing token delays no other CA's list.
     pub async fn run_revocation_lists(self) {
+        let mut tasks = JoinSet::new();
+        let mut in_progress = BTreeMap::new();
         loop {
             pipeline::next_poll(POLL_INTERVAL).await;
+            while tasks.try_join_next().is_some() {}
+            in_progress.retain(|_, task: &mut AbortHandle| !task.is_finished());
             if !self.local.is_leader() || !self.unwrapper.can_unwrap() {
                 continue;
             }
             let now = self.local.committable_time();
             let keys = self.local.read(|view| view::issuing_keys(view, &[])).unwrap_or_default();
-            let mut has_failed = false;
             for issuing in keys.iter().filter(|issuing| is_due(issuing, now)) {
-                if let Err(error) = self.publish_list((issuing.key, issuing.version)).await {
-                    tracing::warn!(key = %issuing.key, %error, "cannot sign a revocation list; retrying");
-                    has_failed = true;
-                }
-            }
-            if has_failed {
-                sleep(RETRY_DELAY).await;
+                let id = (issuing.key, issuing.version);
+                in_progress
+                    .entry(id)
+                    .or_insert_with(|| tasks.spawn(self.clone().try_publishing(id)));
             }
         }
+    }
+
+    fn try_publishing(self, id: (KeyId, Version)) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.publish_list(id).await {
+                tracing::warn!(key = %id.0, %error, "cannot sign a revocation list; retrying");
+                sleep(RETRY_DELAY).await;
+            }
+        })
     }
 
     async fn publish_list(&self, id @ (_, version): (KeyId, Version)) -> Result<(), Error> {
@@ -152,7 +163,7 @@ impl CertificateService {
             Ok(None) | Err(Error::NotBackedUp) => return Ok(()),
             Err(error) => return Err(error),
         };
-        let material = self.keys.unwrap(&signer, deadline).await?;
+        let material = self.keys.signing_key(&signer, deadline).await?;
         let (mut source, ca, log_time) = self.local.read(|view| {
             Ok::<_, Error>((
                 ListSource::load(view, id)?,
@@ -182,8 +193,8 @@ impl CertificateService {
             signature: Vec::new(),
         };
         let encoded = source.encode(&list)?;
-        list.digest = crypto::sha256(&encoded);
-        list.signature = RevocationList::sign(&material, &encoded).map_err(wrapping::internal)?;
+        list.digest = crypto::sha256(encoded.bytes());
+        list.signature = material.sign(&encoded).await?;
         let ca = CaName { namespace: ca.namespace, name: ca.name };
         self.system.commit(PublishCrl { ca, version, previous, list, removed }, deadline).await
     }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crypto::key::Key;
-use crypto::x509::{self, CertificateFacts, Chain, Holder, Subject};
+use crypto::x509::{self, CertificateFacts, Chain, Subject};
 use model::{
-    CaChain, CaCredential, CaIssuer, CaName, CertificateAuthority, CreateCa, CreateKey, KeyTraits,
-    Records, RollOverCa, SetCaCertificate, WrappedMaterial, view,
+    CaChain, CaIssuer, CaName, CertificateAuthority, CreateCa, CreateKey, CreateLinkedCa,
+    KeyTraits, NewLink, Records, Reject, RollOverCa, RollOverLinkedCa, SetCaCertificate, view,
 };
 use model_types::limits::SUBJECT_MAX;
 use model_types::{
@@ -17,14 +16,15 @@ use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, ErrorDetail, Page, ReadKeys,
     ReadResponse, RequestContext, active_epoch, paginate,
 };
+use signing_tokens::{LinkSource, LinkedKey};
 use values::certificates as messages;
 use wrapping::KeyBinding;
 
 use crate::describe::{describe, describe_with_versions};
-use crate::issue::signed_details;
+use crate::new_version::{Certifier, NewVersion};
 use crate::service::{check_backed_up, load_ca, load_ca_key, parse_name};
 use crate::signer::{Signer, first_certificate};
-use crate::{CaKeys, CertificateService};
+use crate::{CaKeys, CertificateService, LinkTarget};
 
 /// Names that a CA must not have. The Vault API serves a CA at `/v1/<name>/`, and already uses these
 /// paths.
@@ -33,21 +33,32 @@ const ROOT_TTL: Span = Span::from_hours(24 * 3_650);
 const INTERMEDIATE_TTL: Span = Span::from_hours(24 * 1_825);
 const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
 
-/// Who certifies a CA's new key, and for how long.
-enum Certifier {
-    Root(Time, Span),
-    Parent(Box<Signer>, Span),
-    External,
-}
-
 impl CertificateService {
     pub async fn create_ca(
         &self,
         request: &mut RequestContext,
         new: &messages::CreateCa,
     ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        self.create_ca_with(request, new, None).await
+    }
+
+    /// Creates a CA whose key is generated or, with `source`, stays in a signing token.
+    pub async fn create_ca_with(
+        &self,
+        request: &mut RequestContext,
+        new: &messages::CreateCa,
+        source: Option<&LinkSource>,
+    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        let linked = match source {
+            Some(source) => Some(Box::pin(self.link_new_ca(request, new, source)).await?),
+            None => None,
+        };
+        let linked_algorithm = linked.as_ref().map(|(key, _)| key.public.algorithm());
         let read = |authz: &AuthorizationContext<'_>| {
-            let (name, issuer, algorithm) = check_new_ca(new)?;
+            let (name, issuer, algorithm) = check_new_ca(new, linked_algorithm)?;
+            if source.is_some() {
+                require_import(authz, &name)?;
+            }
             let certifier = find_certifier(&*self.keys, authz, &issuer, new.ttl)?;
             Ok((
                 name,
@@ -71,11 +82,12 @@ impl CertificateService {
             version: Version::FIRST,
             algorithm,
             purpose: Purpose::CertificateAuthority,
-            traits: KeyTraits::default(),
+            traits: if linked.is_some() { KeyTraits::LINKED } else { KeyTraits::default() },
             is_migrated: false,
         };
-        let (wrapped, credential) =
-            self.generate_ca_key(request, &epoch, &binding, &subject, &certifier).await?;
+        let (linked, link) = linked.unzip();
+        let version = NewVersion { epoch, binding, subject, certifier, linked };
+        let (wrapped, credential) = self.prepare_version(request, version).await?;
         let key = CreateKey {
             namespace: request.namespace.clone(),
             name: ca_key_name(&name),
@@ -92,7 +104,12 @@ impl CertificateService {
         let ca = CaName { namespace: request.namespace.clone(), name };
         let change =
             CreateCa { ca: ca.clone(), subject: new.subject.clone(), issuer, key, credential };
-        let proposed = self.requests.propose(request, permit, change).await?;
+        let proposed = match link {
+            Some(link) => {
+                self.requests.propose(request, permit, CreateLinkedCa { new: change, link }).await?
+            }
+            None => self.requests.propose(request, permit, change).await?,
+        };
         self.changed_ca(&ca, proposed.map_err(|reject| request.handle_rejection(reject))?)
     }
 
@@ -102,8 +119,12 @@ impl CertificateService {
         name: &Name,
         options: messages::RollOverCa,
         keeps_subject: bool,
+        source: Option<&LinkSource>,
     ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
+            if source.is_some() {
+                require_import(authz, name)?;
+            }
             let ca = load_ca(authz, &authz.request().namespace, name)?;
             let certifier = find_certifier(&*self.keys, authz, &ca.issuer, options.ttl)?;
             let key = authz.key(&ca_key_name(name))?;
@@ -121,13 +142,28 @@ impl CertificateService {
         if !keeps_subject {
             subject = subject.with_serial_number(binding.version.0);
         }
-        let (wrapped, credential) =
-            self.generate_ca_key(request, &epoch, &binding, &subject, &certifier).await?;
+        let (linked, link) = match source {
+            Some(source) => {
+                Some(self.keys.prepare_link(request, LinkTarget::Existing(&key), source).await?)
+            }
+            None if key.traits.is_linked() => return Err(Reject::linked_key_rotation().into()),
+            None => None,
+        }
+        .unzip();
+        let version = NewVersion { epoch, binding, subject, certifier, linked };
+        let (wrapped, credential) = self.prepare_version(request, version).await?;
         let ca = CaName { namespace: stored.namespace, name: stored.name };
         let expected = request.expected_revision();
         let change =
             RollOverCa { ca: ca.clone(), from: key.latest(), wrapped, credential, expected };
-        let proposed = self.requests.propose(request, permit, change).await?;
+        let proposed = match link {
+            Some(link) => {
+                self.requests
+                    .propose(request, permit, RollOverLinkedCa { rollover: change, link })
+                    .await?
+            }
+            None => self.requests.propose(request, permit, change).await?,
+        };
         self.changed_ca(&ca, proposed.map_err(|reject| request.handle_rejection(reject))?)
     }
 
@@ -239,56 +275,24 @@ impl CertificateService {
         })
     }
 
-    /// Generates a key version, and has it certified while its material is still unwrapped.
-    async fn generate_ca_key(
+    /// Finds the private key of a new linked CA.
+    async fn link_new_ca(
         &self,
         request: &mut RequestContext,
-        epoch: &model::KekEpoch,
-        binding: &KeyBinding,
-        subject: &Subject,
-        certifier: &Certifier,
-    ) -> Result<(WrappedMaterial, CaCredential), Error> {
-        if request.dry_run {
-            let wrapped = WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() };
-            return Ok((wrapped, CaCredential::Request(String::new())));
-        }
-        let material = self.unwrapper.generate(binding.algorithm).await?;
-        let credential = self.certify(request, binding, &material, subject, certifier).await?;
-        Ok((self.unwrapper.wrap(epoch, binding, material).await?, credential))
-    }
-
-    async fn certify(
-        &self,
-        request: &mut RequestContext,
-        binding: &KeyBinding,
-        material: &Key,
-        subject: &Subject,
-        certifier: &Certifier,
-    ) -> Result<CaCredential, Error> {
-        let holder = Holder::Authority(subject);
-        let (signed, parent) = match certifier {
-            Certifier::External => {
-                let csr = x509::authority_csr(material, subject).map_err(wrapping::internal)?;
-                return Ok(CaCredential::Request(csr));
-            }
-            Certifier::Root(now, ttl) => (
-                self.sign_root((binding.key, binding.version), material, holder, *now, *ttl)?,
-                None,
-            ),
-            Certifier::Parent(parent, ttl) => {
-                let parent_material = self.keys.unwrap(&parent.version, request.deadline).await?;
-                let public = material.public().map_err(wrapping::internal)?;
-                (
-                    self.sign_as(parent, &parent_material, &public, holder, (*ttl).into())?,
-                    Some(parent),
-                )
-            }
+        new: &messages::CreateCa,
+        source: &LinkSource,
+    ) -> Result<(LinkedKey, NewLink), Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (name, ..) = check_new_ca(new, None)?;
+            require_import(authz, &name).map(|()| ca_key_name(&name))
         };
-        request.progress.audit_details = signed_details(&signed);
-        let issuers = parent.map_or(&[][..], |parent| &parent.chain);
-        let chain =
-            CaChain { der: [&signed.der, issuers].concat(), not_after: signed.serial.expires_at() };
-        Ok(CaCredential::Certified { chain, signer: parent.map(|parent| parent.version.id()) })
+        let (_, name) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let (key, link) = self.keys.prepare_link(request, LinkTarget::New(&name), source).await?;
+        // Policies can limit the algorithms of new keys, and only now is this one known.
+        if let Some((algorithm, ..)) = &mut request.attributes.making {
+            *algorithm = key.public.algorithm();
+        }
+        Ok((key, link))
     }
 
     fn changed_ca(
@@ -304,12 +308,26 @@ impl CertificateService {
     }
 }
 
-fn check_new_ca(new: &messages::CreateCa) -> Result<(Name, CaIssuer, Algorithm), Error> {
+/// Linking brings in a key from outside, so the guards for imports apply.
+fn require_import(authz: &AuthorizationContext<'_>, ca: &Name) -> Result<(), Error> {
+    let scope = Scope::Key(authz.request().namespace.clone(), ca_key_name(ca));
+    authz.require(Right::ImportKey, &scope, authz.policy_context())
+}
+
+/// `linked` is the algorithm of the CA's key, if that exists already in a signing token.
+fn check_new_ca(
+    new: &messages::CreateCa,
+    linked: Option<Algorithm>,
+) -> Result<(Name, CaIssuer, Algorithm), Error> {
     if RESERVED_NAMES.contains(&&*new.name) {
         let message = format!("`name` must not be one of {}", RESERVED_NAMES.join(", "));
         return Err(Error::invalid_field("name", message));
     }
-    let algorithm = new.algorithm.unwrap_or(Algorithm::EcdsaP256);
+    let algorithm = linked.or(new.algorithm).unwrap_or(Algorithm::EcdsaP256);
+    if new.algorithm.is_some_and(|requested| requested != algorithm) {
+        let message = format!("`algorithm` must be {algorithm}, like the linked object");
+        return Err(Error::invalid_field("algorithm", message));
+    }
     if !x509::is_certifiable(algorithm) {
         let message = "`algorithm` must be RSA, ECDSA on P-256, P-384 or P-521, or Ed25519";
         return Err(Error::invalid_field("algorithm", message));

@@ -2,11 +2,13 @@
 
 use std::ops::Range;
 
-use crypto::key::{Key, PublicKey};
+use crypto::key::PublicKey;
 use crypto::x509::{self, CertificateFacts, Holder, NewCertificate};
 use model::{CertificateAuthority, view};
 use model_types::{KeyId, Serial, Span, Time, Version, ca_key_name};
 use pipeline::{AuthorizationContext, Error};
+use signing_tokens::SigningKey;
+use tokio::time::Instant;
 
 use crate::chain::{has_revoked, signed_here};
 use crate::lifetime_hint::serial_suffix;
@@ -113,13 +115,13 @@ impl Signer {
 
 impl CertificateService {
     /// Signs a certificate that expires no later than the CA's own certificate.
-    pub(crate) fn sign_as(
+    pub(crate) async fn sign_as(
         &self,
         signer: &Signer,
-        material: &Key,
         key: &PublicKey,
         holder: Holder<'_>,
         Lifetime { not_before, ttl }: Lifetime,
+        deadline: Instant,
     ) -> Result<Signed, Error> {
         signer.check_constraints(&holder)?;
         let issuer = &signer.issuers[0];
@@ -129,24 +131,28 @@ impl CertificateService {
         let serial = self.new_serial(signer.version.id(), signer.now, validity.end)?;
         let list_url = self.list_url(&signer.ca, signer.version.stored.version);
         let new = NewCertificate { serial, key, holder, validity, list_url: list_url.as_deref() };
-        let der = x509::issue(material, Some(issuer), &new).map_err(wrapping::internal)?;
-        Ok(Signed { der, serial })
+        let algorithm = signer.version.key.algorithm;
+        let certificate = x509::issue(algorithm, Some(issuer), &new).map_err(wrapping::internal)?;
+        let signature =
+            self.keys.signing_key(&signer.version, deadline).await?.sign(&certificate).await?;
+        Ok(Signed { der: certificate.der(&signature), serial })
     }
 
     /// Signs a root's own certificate.
-    pub(crate) fn sign_root(
+    pub(crate) async fn sign_root(
         &self,
         id: (KeyId, Version),
-        material: &Key,
+        material: &SigningKey,
         holder: Holder<'_>,
         now: Time,
         ttl: Span,
     ) -> Result<Signed, Error> {
         let validity = validity(now, ttl);
         let serial = self.new_serial(id, now, validity.end)?;
-        let key = &material.public().map_err(wrapping::internal)?;
+        let key = &material.public()?;
         let new = NewCertificate { serial, key, holder, validity, list_url: None };
-        Ok(Signed { der: x509::issue(material, None, &new).map_err(wrapping::internal)?, serial })
+        let certificate = x509::issue(key.algorithm(), None, &new).map_err(wrapping::internal)?;
+        Ok(Signed { der: certificate.der(&material.sign(&certificate).await?), serial })
     }
 
     fn new_serial(

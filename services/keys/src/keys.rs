@@ -8,7 +8,7 @@ mod management;
 mod objects;
 mod operations;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::Key;
 use model_types::{KeyName, Right, Scope};
@@ -16,6 +16,7 @@ use pipeline::{
     AuthorizationContext, CallerRequests, Context, CryptoOperations, EntityKind, Error, LocalState,
     SystemChanges,
 };
+use signing_tokens::SigningTokens;
 use wrapping::Unwrapper;
 
 use crate::cache::{CacheOptions, KeyCache};
@@ -27,6 +28,7 @@ pub use management::change::CompromiseReport;
 pub use management::create::NewKey;
 pub use management::import::{ImportItem, ImportKeyOptions, ImportParameters};
 pub use management::inventory::{InventoryEntry, InventoryFilter, InventoryPage};
+pub use management::link::{NewLinkedKey, PreparedLink};
 pub use management::migrate::{MigratedKey, MigratedVersion};
 pub use management::public::PublicVersion;
 pub use management::read::{KeyDetails, VersionDetails};
@@ -61,6 +63,8 @@ pub struct KeyService {
     cache: Arc<KeyCache>,
     index: Arc<KeyIndex>,
     decrypt_failures: Arc<DecryptFailures>,
+    signing_tokens: Option<SigningTokens>,
+    public_key_scan: Arc<OnceLock<management::link::PublicKeyScan>>,
 }
 
 impl KeyService {
@@ -85,7 +89,15 @@ impl KeyService {
             cache,
             index,
             decrypt_failures: Arc::default(),
+            signing_tokens: None,
+            public_key_scan: Arc::default(),
         }
+    }
+
+    /// Lets the service link keys, and sign with them.
+    #[must_use]
+    pub fn with_signing_tokens(self, tokens: SigningTokens) -> Self {
+        Self { signing_tokens: Some(tokens), ..self }
     }
 }
 

@@ -113,6 +113,19 @@ impl Unwrapper {
         blob::wrap_with(&self.0.slot, epoch, binding, material, key.raw()).await
     }
 
+    /// Wraps a random secret with the public key of a linked version. The secret authenticates the
+    /// public key, and a CA derives its ACME bindings from it.
+    pub async fn wrap_link(
+        &self,
+        epoch: &KekEpoch,
+        binding: &KeyBinding,
+        key: &PublicKey,
+    ) -> Result<WrappedMaterial, Error> {
+        self.check()?;
+        let secret = SecretBytes::random(32).map_err(internal)?;
+        blob::wrap_with(&self.0.slot, epoch, binding, secret, key.raw()).await
+    }
+
     /// Unwraps a key in the HSM. Fails if it was wrapped for a different key, version or
     /// attributes.
     pub async fn unwrap(

@@ -87,6 +87,12 @@ impl LoginAttempt {
     }
 }
 
+/// Returns a fingerprint that is the same on every node that has this PIN for this token.
+pub(crate) fn shared_fingerprint(pin: &SecretString, label: &str) -> Result<PinFingerprint, Error> {
+    let hash = crypto::sha256(format!("strongroom shared PIN {label}").as_bytes());
+    fingerprint(pin, hash.first_chunk().expect("a salt is shorter than a hash"))
+}
+
 fn fingerprint(pin: &SecretString, salt: &Salt) -> Result<PinFingerprint, Error> {
     let hash = slow_hash::<32>(pin, salt, COST)?;
     Ok([hash[0], hash[1]])

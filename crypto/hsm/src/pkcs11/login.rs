@@ -159,6 +159,11 @@ impl Login {
         logged_in.map(drop).map_err(fault)
     }
 
+    /// Lets the next login try a PIN that was rejected.
+    pub(super) fn allow_one_retry(&self) {
+        lock(&self.state).pins.set_retry_policy(RejectedPinPolicy::RetryOnce);
+    }
+
     fn is_logged_in(&self) -> bool {
         let session = &lock(&self.state).session;
         session.as_ref().is_some_and(|it| it.initialization == self.library.initialization())

@@ -102,6 +102,7 @@ impl ApplyContext<'_> {
     /// Registers a new key's name and id. Fails if either is already in use.
     pub(crate) fn register_key_name(&mut self, key: &Key) -> Result<(), ApplyError> {
         self.cluster()?;
+        self.check_link(key, Version::FIRST)?;
         self.claim_name(&key.namespace, &key.name)?;
         if self.draft.get(&at::key_name(key.id))?.is_some() {
             return Err(Reject::already_exists(Noun::KEY, format_args!("id {}", key.id)).into());

@@ -17,6 +17,7 @@ impl ApplyContext<'_> {
         key: &mut Key,
         version: Version,
     ) -> Result<(), ApplyError> {
+        self.check_link(key, version)?;
         if key.namespace != Namespace::system() && self.has_format_6()? {
             key.lifecycle.extensions.follows_vault_from.get_or_insert(version);
         }

@@ -92,6 +92,7 @@ impl ApplyContext<'_> {
         id: KeyId,
         stored: &mut KeyVersion,
     ) -> Result<(), ApplyError> {
+        self.record_public_key(id, stored)?;
         if let Some(wrapped) = stored.wrapped.take() {
             self.update_epoch_index(wrapped.epoch, id, stored.version, EpochIndexUpdate::Remove)?;
             self.unmark_exposed(id, stored.version)?;

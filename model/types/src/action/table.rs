@@ -276,12 +276,12 @@ actions! {
     PurgeCopies = "purge_copies", since 6, Change, needs [MakeSnapshot], as [], also [], secret false, report [], "request a purge of destroyed keys";
     CertifyDestruction = "certify_destruction", since 6, Local, needs [MakeReport], as [], also [], secret false, report [], "write a destruction certificate";
     WhoCould = "who_could", since 6, Local, needs [WhoCan], as [], also [], secret false, report [], "list who had access";
-    CreateCa = "create_ca", since 6, Change, needs [CreateKey], as [], also [Sign], secret false, report [], "create a CA";
+    CreateCa = "create_ca", since 6, Change, needs [CreateKey], as [], also [Sign, Import], secret false, report [], "create a CA";
     ListCas = "list_cas", since 6, Read, needs [ListKeys], as [], also [], secret false, report [], "list CAs";
     ShowCertificateAuthority = "show_certificate_authority", since 6, Read, needs [ShowKey], as [], also [], secret false, report [], "view a CA";
     ShowCaCsr = "show_ca_csr", since 6, Read, needs [ShowKey], as [], also [], secret false, report [], "view a CA's certificate request";
     SetCaCertificate = "set_ca_certificate", since 6, Change, needs [StoreCertificate], as [], also [], secret false, report [], "store a CA's certificate";
-    RollOverCa = "roll_over_ca", since 6, Change, needs [RotateKey], as [], also [Sign], secret false, report [], "give a CA a new key";
+    RollOverCa = "roll_over_ca", since 6, Change, needs [RotateKey], as [], also [Sign, Import], secret false, report [], "give a CA a new key";
     ShowCaCertificate = "show_ca_certificate", since 6, Public, needs [], as [], also [], secret false, report [], "fetch a CA's certificate";
     ShowCrl = "show_crl", since 6, Public, needs [], as [], also [], secret false, report [], "fetch a revocation list";
     PutProfile = "put_profile", since 6, Change, needs [PutPolicy], as [], also [], secret false, report [AccessChange], "set a certificate profile";
@@ -305,4 +305,6 @@ actions! {
     PutOpenidKey = "put_openid_key", since 7, Change, needs [PutPolicy], as [], also [], secret false, report [AccessChange], "list a key for OpenID tokens";
     ListOpenidKeys = "list_openid_keys", since 7, Read, needs [ListPolicies], as [], also [], secret false, report [], "list the keys for OpenID tokens";
     DeleteOpenidKey = "delete_openid_key", since 7, Change, needs [DeleteBinding], as [], also [], secret false, report [AccessChange], "withdraw a key for OpenID tokens";
+    LinkKey = "link_key", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key in a signing token";
+    LinkVersion = "link_version", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key version in a signing token";
 }

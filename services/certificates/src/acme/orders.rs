@@ -182,8 +182,7 @@ impl CertificateService {
             return Err(AcmeProblem::BadCsr.error(mismatch));
         }
         let checked = CheckedOrder { key, names, lifetime: lifetime(&signer, &profile, &details)? };
-        let material = self.keys.unwrap(&signer.version, request.deadline).await?;
-        let signed = self.sign_order(&signer, &material, &profile, &checked)?;
+        let signed = self.sign_order(&signer, &profile, &checked, request.deadline).await?;
         request.progress.audit_details.extend(certificate_details(&signed, &checked.names));
         let change = FinalizeAcmeOrder {
             ca: CaName { namespace: binding.namespace.clone(), name: binding.ca.clone() },

@@ -6,6 +6,7 @@ pub(super) mod change;
 pub(super) mod create;
 pub(super) mod import;
 pub(super) mod inventory;
+pub(super) mod link;
 pub(super) mod list;
 pub(super) mod maintenance;
 pub(super) mod migrate;

@@ -35,6 +35,8 @@ pub enum WarningKind {
     Raft,
     /// A sealed node could not reseal its PIN.
     Seal,
+    /// This node cannot use a signing token, or no node has one that a linked key needs.
+    SigningTokens,
     Tls,
 }
 
@@ -55,6 +57,7 @@ impl Label for WarningKind {
             Self::PeerAddress,
             Self::Raft,
             Self::Seal,
+            Self::SigningTokens,
             Self::Tls,
         ]
         .into_iter()
@@ -74,6 +77,7 @@ impl Label for WarningKind {
             Self::PeerAddress => "peers.advertise",
             Self::Raft => "raft",
             Self::Seal => "hsm.seal",
+            Self::SigningTokens => "signing_tokens",
             Self::Tls => "tls",
         }
     }

@@ -62,6 +62,10 @@ impl NewKey {
     /// Checks the purpose and the derivation, and returns the public key if that is all the key will have.
     pub(super) fn check_kind(&self) -> Result<Option<PublicKey>, Error> {
         let Self { algorithm, purpose, traits, .. } = *self;
+        if traits.is_linked() {
+            let message = "`origin` must not be linked here: use `strongroom key link`";
+            return Err(Error::invalid_field("origin", message));
+        }
         if !traits.derivation.supports(algorithm, purpose) {
             let message = "`derivation` needs an aes-256-gcm, aes-128-gcm or chacha20-poly1305 key that encrypts; \
                            `context` also works with ed25519";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Key, KeyVersion, Records, Transition, Usage, view};
+use model::{Key, KeyLink, KeyVersion, Records, Transition, Usage, view};
 use model_types::{KeyId, KeyName, Time, Version};
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
@@ -33,6 +33,9 @@ pub struct KeyDetails {
     /// Whether every version is backed up. `None` without the setting `backup_before_use`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backed_up: Option<bool>,
+    /// For a linked key, where the private key of the primary version is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Box<KeyLink>>,
 }
 
 /// A key version's metadata and usage counters.
@@ -49,6 +52,9 @@ pub struct VersionDetails {
     /// Whether the version is backed up. `None` without the setting `backup_before_use`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backed_up: Option<bool>,
+    /// For a linked key, where the private key of this version is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Box<KeyLink>>,
 }
 
 impl KeyDetails {
@@ -65,7 +71,9 @@ impl KeyDetails {
         let tags = view::tags(records, key.id)?;
         let warnings = Vec::new();
         let backed_up = view::backup_status(records, view::key_awaits_backup(records, key.id)?)?;
+        let link = key.traits.is_linked().then(|| view::key_link(records, key.id, key.primary));
         Ok(Self {
+            link: link.transpose()?.flatten().map(Box::new),
             key,
             usage,
             transitions,
@@ -137,6 +145,7 @@ impl KeyService {
                 let is_automatic = view::is_automatic_version(authz, key.id, version.version)?;
                 Ok(VersionDetails {
                     backed_up: view::backup_status(authz, version.awaits_backup.is_some())?,
+                    link: view::key_link(authz, key.id, version.version)?.map(Box::new),
                     version: version.without_material(),
                     usage,
                     exposed_at,
@@ -164,7 +173,16 @@ impl KeyService {
             let backed_up = self
                 .local
                 .read(|view| view::backup_status(view, version.awaits_backup.is_some()))?;
-            Ok(VersionDetails { version, usage, exposed_at: None, is_automatic: false, backed_up })
+            let link =
+                self.local.read(|view| view::key_link(view, key, version.version))?.map(Box::new);
+            Ok(VersionDetails {
+                version,
+                usage,
+                exposed_at: None,
+                is_automatic: false,
+                backed_up,
+                link,
+            })
         })
     }
 }

@@ -2,7 +2,7 @@
 //! with key versions.
 
 use crypto::key::Key;
-use crypto::x509::{self, Chain, Subject, X509Error};
+use crypto::x509::{self, Chain, Subject, ToBeSigned, X509Error};
 use model::{StoreChain, view};
 use model_types::limits::TRIED_VERSIONS_MAX;
 use model_types::{KeyName, KeyUse, Span, Time, Version};
@@ -12,7 +12,7 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::perform::{LinkedStep, OperationItem, OperationOutput, VersionedOutput};
 use super::select_versions::{UsableVersion, VersionSelector, load_version};
 use crate::keys::management::public::check_public;
 use crate::keys::management::read::version_after;
@@ -60,6 +60,11 @@ impl CsrItem {
     fn subject(&self) -> Result<Subject, Error> {
         Subject::parse(&self.subject, &self.san).map_err(invalid)
     }
+
+    fn encode(&self, usable: &UsableVersion) -> Result<ToBeSigned, Error> {
+        x509::csr(&usable.public()?, usable.key.purpose, &self.subject()?)
+            .map_err(check::crypto_error)
+    }
 }
 
 impl OperationItem for CsrItem {
@@ -81,8 +86,11 @@ impl OperationItem for CsrItem {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        let pem = x509::csr(key, usable.key.purpose, &self.subject()?);
-        Ok(OperationOutput::public(pem.map_err(check::crypto_error)?.into_bytes()))
+        sign_in_memory(&self.encode(usable)?, key)
+    }
+
+    fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+        sign_in_token(self.encode(usable)?, usable)
     }
 }
 
@@ -109,12 +117,34 @@ impl OperationItem for SelfSigned<'_> {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        sign_in_memory(&self.encode(usable)?, key)
+    }
+
+    fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+        sign_in_token(self.encode(usable)?, usable)
+    }
+}
+
+impl SelfSigned<'_> {
+    fn encode(&self, usable: &UsableVersion) -> Result<ToBeSigned, Error> {
         let Self(item, now) = self;
         let valid = (now.0 / 1_000).saturating_sub(BACKDATED_SECONDS)..now.plus(item.ttl).0 / 1_000;
-        let pem =
-            x509::self_signed(key, usable.key.purpose, &item.names.subject()?, valid, item.is_ca);
-        Ok(OperationOutput::public(pem.map_err(check::crypto_error)?.into_bytes()))
+        let subject = item.names.subject()?;
+        x509::self_signed(&usable.public()?, usable.key.purpose, &subject, valid, item.is_ca)
+            .map_err(check::crypto_error)
     }
+}
+
+fn sign_in_memory(document: &ToBeSigned, key: &Key) -> Result<OperationOutput, Error> {
+    let pem = document.signed_pem(key).map_err(check::crypto_error)?;
+    Ok(OperationOutput::public(pem.into_bytes()))
+}
+
+fn sign_in_token(document: ToBeSigned, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+    let pending = document.prepare_signature(&usable.public()?).map_err(check::crypto_error)?;
+    let finish =
+        move |signature: Vec<u8>| OperationOutput::public(document.pem(&signature).into_bytes());
+    Ok(LinkedStep::Sign(pending.into(), Box::new(finish)))
 }
 
 impl KeyService {

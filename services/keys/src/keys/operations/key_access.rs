@@ -6,12 +6,13 @@ use std::sync::Arc;
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model::{KeyVersion, WrappedMaterial, view};
-use model_types::{KeyId, Protection, Purpose, Version};
+use model_types::{Algorithm, KeyId, Protection, Purpose, Version};
 use pipeline::{Error, Permit, UnwrapsKeys};
+use signing_tokens::{LinkedKey, SigningKey};
 use tokio::time::Instant;
 use wrapping::KeyBinding;
 
-use super::select_versions::UsableVersion;
+use super::select_versions::{UsableVersion, needs_material};
 use crate::keys::KeyService;
 
 /// Unwraps keys for one request. Creating it consumes a `Permit`, which proves that the request was
@@ -32,18 +33,43 @@ impl KeyService {
         KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }
     }
 
-    /// Unwraps a CA's key without a permit. Use it only for a result that a commit releases.
-    pub async fn ca_material(
+    /// Returns a CA's key without a permit. Use it only for a result that a commit releases.
+    pub async fn ca_signing_key(
+        &self,
+        key: Arc<model::Key>,
+        stored: KeyVersion,
+        deadline: Instant,
+    ) -> Result<SigningKey, Error> {
+        let (mut access, usable) = self.ca_access(key, stored, deadline)?;
+        Ok(if usable.key.traits.is_linked() {
+            SigningKey::Linked(access.linked_key(&usable).await?.into())
+        } else {
+            SigningKey::InMemory(access.material(&usable).await?)
+        })
+    }
+
+    /// Returns the secret from which a CA derives its ACME bindings, without a permit.
+    pub async fn ca_secret(
         &self,
         key: Arc<model::Key>,
         stored: KeyVersion,
         deadline: Instant,
     ) -> Result<Arc<Key>, Error> {
+        let (mut access, usable) = self.ca_access(key, stored, deadline)?;
+        access.unwrapped(&usable).await
+    }
+
+    fn ca_access(
+        &self,
+        key: Arc<model::Key>,
+        stored: KeyVersion,
+        deadline: Instant,
+    ) -> Result<(KeyAccess<'_>, UsableVersion), Error> {
         if key.purpose != Purpose::CertificateAuthority {
             return Err(Error::Internal("the key does not belong to a CA".into()));
         }
-        let usable = &UsableVersion::new(key, stored)?;
-        KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }.material(usable).await
+        let access = KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() };
+        Ok((access, UsableVersion::new(key, stored)?))
     }
 }
 
@@ -54,6 +80,27 @@ impl KeyAccess<'_> {
     }
 
     pub(crate) async fn material(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
+        if usable.key.traits.is_linked() {
+            return Err(needs_material(&usable.key));
+        }
+        self.unwrapped(usable).await
+    }
+
+    /// Returns a linked version, after the HSM has authenticated its public key.
+    pub(crate) async fn linked_key(&mut self, usable: &UsableVersion) -> Result<LinkedKey, Error> {
+        self.unwrapped(usable).await?;
+        let (key, version) = usable.id();
+        let link = self.keys.local.read(|view| view::key_link(view, key, version))?;
+        Ok(LinkedKey {
+            tokens: self.keys.signing_tokens()?.clone(),
+            namespace: usable.key.namespace.clone(),
+            link: link.ok_or_else(|| Error::Internal("a linked version has no link".into()))?,
+            public: usable.public()?,
+            deadline: self.deadline,
+        })
+    }
+
+    async fn unwrapped(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
         // Yield before every asymmetric operation. Otherwise a batch could block the thread for
         // seconds.
         let is_costly = usable.key.algorithm.has_public_key();
@@ -80,26 +127,35 @@ impl KeyAccess<'_> {
             return Ok(key);
         }
         let generation = cache.generation();
-        let algorithm = usable.key.algorithm;
-        let stored = Box::pin(self.unwrap_in_hsm(usable)).await?;
+        // The material of a linked version is not its private key.
+        let is_linked = usable.key.traits.is_linked();
+        let algorithm = if is_linked { Algorithm::HmacSha256 } else { usable.key.algorithm };
+        let stored = Box::pin(self.unwrap_any(usable)).await?;
         let key = if usable.is_migrated() {
             Key::from_migrated(algorithm, &stored)
                 .map_err(|_| Error::Internal("a migrated key is damaged".into()))?
         } else {
             Key::new(algorithm, stored)
         };
-        match usable.key.traits.protection {
-            Protection::Software if self.is_unchanged(usable) => {
-                Ok(cache.insert(generation, usable.id(), key))
-            }
-            Protection::Software | Protection::Hsm => Ok(Arc::new(key)),
-        }
+        let may_cache = is_linked || usable.key.traits.protection == Protection::Software;
+        Ok(if may_cache && self.is_unchanged(usable) {
+            cache.insert(generation, usable.id(), key)
+        } else {
+            Arc::new(key)
+        })
     }
 
     pub(crate) async fn unwrap_in_hsm(
         &mut self,
         usable: &UsableVersion,
     ) -> Result<SecretBytes, Error> {
+        if usable.key.traits.is_linked() {
+            return Err(needs_material(&usable.key));
+        }
+        self.unwrap_any(usable).await
+    }
+
+    async fn unwrap_any(&mut self, usable: &UsableVersion) -> Result<SecretBytes, Error> {
         let KeyService { local, unwrapper, .. } = self.keys;
         self.check_deadline()?;
         let binding = KeyBinding::for_version(local.lineage(), &usable.key, usable.version);

@@ -2,7 +2,7 @@
 //! and commit the audit record.
 
 use crypto::SecretBytes;
-use crypto::key::Key;
+use crypto::key::{Key, PendingSignature};
 use model_types::{KeyName, KeyUse, Operation, Scheme, Version};
 use pipeline::{
     AuthorizationContext, Error, OperationInput, PendingResult, Permit, RequestContext, UseKeys,
@@ -10,7 +10,8 @@ use pipeline::{
 
 use super::key_access::KeyAccess;
 use super::select_versions::{
-    CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, required_right,
+    CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, needs_material,
+    required_right,
 };
 use crate::keys::{KeyService, check, load_shared_key};
 
@@ -39,6 +40,24 @@ pub trait OperationItem: Sync {
     /// Runs the operation with one key version. After [`Error::Cryptographic`] or a failed
     /// verification, the next candidate version is tried.
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error>;
+
+    /// Replaces [`Self::run`] for a linked key.
+    fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+        Err(needs_material(&usable.key))
+    }
+}
+
+/// What remains of an operation with a linked key.
+pub enum LinkedStep {
+    Done(OperationOutput),
+    /// The token must sign, and the function then makes the output from the signature.
+    Sign(Box<PendingSignature>, Box<dyn FnOnce(Vec<u8>) -> OperationOutput + Send>),
+}
+
+impl std::fmt::Debug for LinkedStep {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LinkedStep").finish_non_exhaustive()
+    }
 }
 
 /// The output of one cryptographic operation. Each operation fills only the fields that apply to
@@ -200,11 +219,15 @@ impl KeyAccess<'_> {
     ) -> Result<(&'f UsableVersion, Result<OperationOutput, Error>), Error> {
         let mut first = None;
         for usable in candidates.iter() {
-            let output = match self.material(usable).await {
-                Ok(key) => item.run(usable, &key),
-                Err(Error::HsmUnavailable) => return Err(Error::HsmUnavailable),
-                Err(error) => Err(error),
+            let output = if usable.key.traits.is_linked() {
+                Box::pin(self.run_linked(item, usable)).await
+            } else {
+                self.material(usable).await.and_then(|key| item.run(usable, &key))
             };
+            if let Err(error @ (Error::HsmUnavailable | Error::SigningTokenUnavailable(_))) = output
+            {
+                return Err(error);
+            }
             if !matches!(
                 output,
                 Ok(OperationOutput { is_invalid: true, .. }) | Err(Error::Cryptographic)
@@ -214,6 +237,18 @@ impl KeyAccess<'_> {
             first.get_or_insert((usable, output));
         }
         Ok(first.expect("there is at least one candidate version"))
+    }
+
+    async fn run_linked(
+        &mut self,
+        item: &dyn OperationItem,
+        usable: &UsableVersion,
+    ) -> Result<OperationOutput, Error> {
+        let key = self.linked_key(usable).await?;
+        match item.run_linked(usable)? {
+            LinkedStep::Done(output) => Ok(output),
+            LinkedStep::Sign(pending, finish) => key.sign(&pending).await.map(finish),
+        }
     }
 }
 

@@ -204,6 +204,10 @@ pub(crate) fn check_key(
     key_use: KeyUse,
     accepts_compromised: bool,
 ) -> Result<(), Error> {
+    let only_signs = [KeyUse::Sign, KeyUse::Verify, KeyUse::IssueCertificate];
+    if key.traits.is_linked() && !only_signs.contains(&key_use) {
+        return Err(needs_material(key));
+    }
     if !key_use.is_supported_by(key.algorithm, key.purpose) {
         let Key { algorithm, purpose, .. } = key;
         let message = format!("{algorithm} keys with the purpose {purpose} cannot {key_use}");
@@ -214,6 +218,14 @@ pub(crate) fn check_key(
     } else {
         Err(Error::wrong_key_state(key.state))
     }
+}
+
+/// The error for an operation that needs the private key of a linked key.
+pub(crate) fn needs_material(key: &Key) -> Error {
+    Error::UnsupportedForKey(format!(
+        "the key {} is linked: its private key stays in a signing token, and can only sign",
+        key.name
+    ))
 }
 
 pub(crate) fn load_version(

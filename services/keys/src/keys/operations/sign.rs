@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crypto::key::{DigestInput, Key, SigningInput};
+use crypto::key::{DigestInput, Key, PublicKey, SigningInput};
 use model_types::limits::{CONTEXT_MAX, MESSAGE_MAX};
 use model_types::{
     Encoding, Family, HashAlgorithm, HashFunction, KeyUse, SaltLength, Scheme, Version,
@@ -11,8 +11,8 @@ use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
 use super::derivation::check_context;
-use super::perform::{OperationItem, OperationOutput};
-use super::select_versions::{UsableVersion, VersionSelector};
+use super::perform::{LinkedStep, OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector, needs_material};
 use crate::keys::check;
 
 /// The data to sign: a whole message, or a digest that the caller computed.
@@ -89,10 +89,21 @@ impl SignItem {
         operation: impl FnOnce(DigestInput<'_>) -> T,
     ) -> Result<Option<T>, Error> {
         let is_implied = self.hash.is_none() && self.salt_length.is_default();
+        if is_implied && !matches!(self.what, Signable::DigestInfo(_)) {
+            return Ok(None);
+        }
+        self.with_digest((scheme, encoding), operation)
+    }
+
+    /// Calls `operation` with the digest, unless `scheme` signs whole messages.
+    fn with_digest<T>(
+        &self,
+        (scheme, encoding): (Scheme, Encoding),
+        operation: impl FnOnce(DigestInput<'_>) -> T,
+    ) -> Result<Option<T>, Error> {
         let (hash, digest) = match (&self.what, self.hash(scheme)) {
             (Signable::DigestInfo(encoded), _) => (None, encoded.clone()),
             (_, None) => return Ok(None),
-            _ if is_implied => return Ok(None),
             (Signable::Digest(digest), hash) => (hash, digest.clone()),
             (Signable::Message(message) | Signable::JwtClaims(message), Some(hash)) => {
                 (Some(hash), crypto::evp::digest(hash, message).map_err(check::crypto_error)?)
@@ -105,6 +116,17 @@ impl SignItem {
             salt: self.salt_length,
             encoding,
         })))
+    }
+
+    fn check_sha1(&self, key: &model::Key) -> Result<(), Error> {
+        if key.algorithm.family() == Family::Ecdsa
+            && self.hash == Some(HashFunction::Sha1)
+            && matches!(self.what, Signable::Message(_))
+        {
+            let message = "ECDSA signs a SHA-1 digest only if it is prehashed";
+            return Err(Error::Invalid(message.into()));
+        }
+        Ok(())
     }
 
     fn signature_context(&self, key: &model::Key) -> &[u8] {
@@ -195,18 +217,11 @@ impl OperationItem for SignItem {
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         if let Signable::JwtClaims(claims) = &self.what {
-            return sign_jwt(claims, usable, key);
+            let (item, input) = jwt_input(claims, usable)?;
+            return Ok(jwt_output(&input, item.run(usable, key)?));
         }
         let (scheme, encoding) = self.scheme_and_encoding(&usable.key)?;
-        let is_ecdsa = usable.key.algorithm.family() == Family::Ecdsa;
-        if is_ecdsa
-            && self.hash == Some(HashFunction::Sha1)
-            && matches!(self.what, Signable::Message(_))
-        {
-            return Err(Error::Invalid(
-                "ECDSA signs a SHA-1 digest only if it is prehashed".into(),
-            ));
-        }
+        self.check_sha1(&usable.key)?;
         usable.with_context(key, &self.context, |key| {
             let custom =
                 self.with_custom_digest((scheme, encoding), |input| key.sign_digest(input))?;
@@ -224,9 +239,33 @@ impl OperationItem for SignItem {
             })
         })
     }
+
+    fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+        let jwt = match &self.what {
+            Signable::JwtClaims(claims) => Some(jwt_input(claims, usable)?),
+            Signable::Message(_) | Signable::Digest(_) | Signable::DigestInfo(_) => None,
+        };
+        let item = jwt.as_ref().map_or(self, |(item, _)| item);
+        let (scheme, encoding) = item.scheme_and_encoding(&usable.key)?;
+        item.check_sha1(&usable.key)?;
+        let public = usable.public()?;
+        let pending =
+            item.with_digest((scheme, encoding), |input| public.prepare_signature(input))?;
+        let pending = pending.ok_or_else(|| needs_material(&usable.key))?;
+        let finish = move |signature| {
+            let output =
+                OperationOutput { scheme: Some(scheme), ..OperationOutput::public(signature) };
+            match jwt {
+                Some((_, input)) => jwt_output(&input, output),
+                None => output,
+            }
+        };
+        Ok(LinkedStep::Sign(pending.map_err(check::crypto_error)?.into(), Box::new(finish)))
+    }
 }
 
-fn sign_jwt(claims: &[u8], usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+/// Returns the item that signs a JWT, and the JWT's header and claims.
+fn jwt_input(claims: &[u8], usable: &UsableVersion) -> Result<(SignItem, String), Error> {
     let UsableVersion { key: stored, version, .. } = usable;
     let algorithm = Scheme::jws_name(stored.algorithm, stored.jws_scheme())
         .ok_or_else(|| Error::UnsupportedForKey("the key has no JWS algorithm".into()))?;
@@ -234,10 +273,12 @@ fn sign_jwt(claims: &[u8], usable: &UsableVersion, key: &Key) -> Result<Operatio
     let header =
         format!(r#"{{"alg":"{algorithm}","kid":"{}:{version}","typ":"JWT"}}"#, stored.name);
     let input = [header.as_bytes(), claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
-    let item = SignItem::for_jws(Signable::Message(input.clone().into_bytes()));
-    let signed = item.run(usable, key)?;
+    Ok((SignItem::for_jws(Signable::Message(input.clone().into_bytes())), input))
+}
+
+fn jwt_output(input: &str, signed: OperationOutput) -> OperationOutput {
     let jwt = format!("{input}.{}", URL_SAFE_NO_PAD.encode(&signed.bytes));
-    Ok(OperationOutput { bytes: jwt.into_bytes(), ..signed })
+    OperationOutput { bytes: jwt.into_bytes(), ..signed }
 }
 
 impl OperationItem for VerifyItem {
@@ -258,15 +299,25 @@ impl OperationItem for VerifyItem {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        let Self { signed, signature, .. } = self;
-        let (scheme, encoding) = signed.scheme_and_encoding(&usable.key)?;
         let public = if usable.key.traits.is_derived() {
-            usable.with_context(key, &signed.context, |key| {
+            usable.with_context(key, &self.signed.context, |key| {
                 key.public().map_err(check::crypto_error)
             })?
         } else {
             usable.public()?
         };
+        self.verify(usable, &public)
+    }
+
+    fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
+        self.verify(usable, &usable.public()?).map(LinkedStep::Done)
+    }
+}
+
+impl VerifyItem {
+    fn verify(&self, usable: &UsableVersion, public: &PublicKey) -> Result<OperationOutput, Error> {
+        let Self { signed, signature, .. } = self;
+        let (scheme, encoding) = signed.scheme_and_encoding(&usable.key)?;
         let custom = signed.with_custom_digest((scheme, encoding), |input| {
             public.verify_digest(input, signature)
         })?;

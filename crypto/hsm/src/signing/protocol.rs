@@ -1,0 +1,125 @@
+//! The messages between a node and the helper process of a signing token.
+//!
+//! | the node sends | the helper responds |
+//! |---|---|
+//! | [`Setup`] | `Result<PinFingerprint, OpenFailure>`, once it has found the token |
+//! | [`LogIn`] | `Result<usize, OpenFailure>`, with the number of its sessions |
+//! | `(u64, Call)`, repeatedly | `(u64, Result<Reply, CallError>)`, in any order |
+//!
+//! Nodes also send each other calls and their results, so add variants only at the end.
+
+use std::path::PathBuf;
+
+use crypto::key::TokenInput;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+pub const FRAME_BYTES_MAX: usize = 1 << 20;
+
+/// 16 bits of a slow hash of a PIN, which are the same on all nodes that have that PIN.
+pub type PinFingerprint = [u8; 2];
+
+/// How to reach a token, and which of its keys may be used.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct Setup {
+    pub module: PathBuf,
+    pub token_label: String,
+    pub serial: Option<String>,
+    pub pin_file: PathBuf,
+    pub pin_history_dir: PathBuf,
+    pub sessions: usize,
+    /// The labels of the keys that may be used. `None` allows all.
+    pub objects: Option<Vec<String>>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub struct LogIn {
+    /// Whether an operator has asked to try a PIN that was rejected.
+    pub is_forced: bool,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub struct OpenFailure {
+    pub reason: String,
+    pub is_pin_rejected: bool,
+}
+
+/// Selects a private key by its `CKA_ID` or, without one, by its `CKA_LABEL`. The label also decides
+/// between keys that have the same id.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
+pub struct ObjectName {
+    pub id: Vec<u8>,
+    pub label: Option<String>,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Call {
+    Check,
+    Find(ObjectName),
+    Sign {
+        object: ObjectName,
+        /// The `SubjectPublicKeyInfo` that the object must have.
+        spki: Vec<u8>,
+        input: TokenInput,
+    },
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub enum Reply {
+    Healthy,
+    Found(Box<FoundKey>),
+    /// The output of `C_Sign`, which has not been verified.
+    Signed(Vec<u8>),
+}
+
+/// What a token reports about a private key.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct FoundKey {
+    pub id: Vec<u8>,
+    pub label: String,
+    pub spki: Vec<u8>,
+    pub claims: Claims,
+    pub device_serial: String,
+    pub device_model: String,
+}
+
+/// The PKCS#11 attributes of these names, where the token has them.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub struct Claims {
+    pub local: Option<bool>,
+    pub sensitive: Option<bool>,
+    pub always_sensitive: Option<bool>,
+    pub extractable: Option<bool>,
+    pub never_extractable: Option<bool>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize, thiserror::Error)]
+pub enum CallError {
+    /// The node's configuration does not allow the call.
+    #[error("{0}")]
+    Denied(String),
+    /// The token works, but cannot do this with this key.
+    #[error("{0}")]
+    Refused(String),
+    /// The token works, but does not have the key.
+    #[error("{0}")]
+    Missing(String),
+    /// This call failed, but the next one may succeed.
+    #[error("{0}")]
+    Failed(String),
+    /// The token must be opened again.
+    #[error("{0}")]
+    TokenFailed(String),
+}
+
+/// Encodes a message after its length, which has four bytes in big-endian order.
+pub fn frame<T: Serialize>(message: &T) -> std::io::Result<Vec<u8>> {
+    let body = postcard::to_stdvec(message).map_err(std::io::Error::other)?;
+    let length = u32::try_from(body.len()).map_err(std::io::Error::other)?;
+    Ok([&length.to_be_bytes(), &body[..]].concat())
+}
+
+/// Decodes the bytes that follow a message's length.
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> std::io::Result<T> {
+    postcard::from_bytes(body).map_err(std::io::Error::other)
+}
