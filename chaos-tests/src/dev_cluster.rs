@@ -10,6 +10,7 @@ mod node;
 mod options;
 mod ports;
 mod process;
+mod signing_token;
 mod template;
 
 use std::fs;
@@ -31,6 +32,7 @@ pub use self::ports::reserve_address;
 pub use self::process::binary;
 pub(crate) use self::process::spawn;
 use self::process::{or_panic, print_log_tail};
+pub use self::signing_token::SigningToken;
 use crate::proxy::PeerProxy;
 use crate::run::dev::{self, ClusterDescription, START_TIMEOUT};
 use crate::run::poller::{Poller, SHORT_INTERVAL as POLL_INTERVAL};
