@@ -29,6 +29,7 @@ mod kits;
 mod kmip;
 mod later_revocations;
 mod lifecycle;
+mod linked;
 mod members;
 mod operators;
 mod properties;

@@ -22,6 +22,9 @@ pub(super) fn check(records: &Map) {
                     tables::ACCEPTANCE,
                     tables::AUTOMATIC_VERSION,
                     tables::ERASURE_HOLD,
+                    tables::COMBINED_USAGE,
+                    tables::KEY_LINK,
+                    tables::PUBLIC_KEY_HASH,
                 ]
                 .contains(&table)
         };

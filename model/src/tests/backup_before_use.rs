@@ -8,6 +8,7 @@ use super::changes::*;
 use super::continuous_backup::{back_up, store, with_kit};
 use super::erasure_hold::wait;
 use super::lifecycle::{backup, begin_import, external, step};
+use super::linked::{link_ca, link_key, link_version, roll_over};
 use super::replica::*;
 use super::transit::{migration, put};
 use crate::*;
@@ -75,6 +76,8 @@ fn new_material_is_pending_and_the_old_primary_serves_until_the_backup() {
         begin_import("i", 71),
         import(70, 1),
         put(migration(1, false), &[1]).into(),
+        link_key("l", 1).into(),
+        link_ca("a", 2).into(),
     ] {
         base.expect_ok(change);
     }
@@ -90,6 +93,7 @@ fn new_material_is_pending_and_the_old_primary_serves_until_the_backup() {
     let migrate = put(migration(2, false), &[2]);
     let life = LifecyclePatch { decrypt_from: Edit::Set(Version(2)), ..migrate.life };
     let revoke = step("k", Some(Version(2)), LifecycleStep::Disable);
+    let staged_link = LinkVersion { is_staged: true, ..link_version("l", V1, 3) };
     let cases: [(&str, Vec<Change>, &str, &str); _] = [
         ("n", vec![create("n", |_| {})], "1*?", "1*"),
         ("k", vec![rotate("k", 1)], "1* 2?", "1 2*"),
@@ -108,6 +112,11 @@ fn new_material_is_pending_and_the_old_primary_serves_until_the_backup() {
         ("i", vec![import(71, 2), delete()], "1* 2?", "1* 2"),
         ("m", vec![migrate.clone().into()], "1* 2?", "1 2*"),
         ("m", vec![PutTransitKey { life, ..migrate }.into()], "1 2*?", "1 2*"),
+        ("n", vec![link_key("n", 3).into()], "1*?", "1*"),
+        ("l", vec![link_version("l", V1, 3).into()], "1* 2?", "1 2*"),
+        ("l", vec![staged_link.into()], "1* 2?", "1* 2"),
+        ("ca-n", vec![link_ca("n", 3).into()], "1*?", "1*"),
+        ("ca-a", vec![roll_over("a", V1, 3).into()], "1* 2?", "1* 2"),
     ];
     for (name, changes, before, after) in cases {
         let mut replica = base.clone();

@@ -36,7 +36,10 @@ fn restore_in_format(
 /// Returns the list as releases before 0.5 wrote it.
 pub(super) fn in_old_form(mut list: Tombstones) -> Tombstones {
     list.list.retain(|tombstone| !tombstone.awaits_import);
-    list.list.iter_mut().for_each(|tombstone| tombstone.material.clear());
+    for tombstone in &mut list.list {
+        tombstone.material.clear();
+        tombstone.linked_keys.clear();
+    }
     list
 }
 

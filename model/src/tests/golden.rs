@@ -484,6 +484,12 @@ fn continuous_backup_matches_golden_files() {
 }
 
 #[test]
+fn linked_keys_match_golden_files() {
+    let files = ["commands-linked.txt", "leaves-linked.txt", "records-linked.txt"];
+    compare_audited(super::linked::history(), files);
+}
+
+#[test]
 fn approvals_match_golden_files() {
     let files = ["commands-approvals.txt", "leaves-approvals.txt", "records-approvals.txt"];
     compare_audited(super::approvals::history(), files);

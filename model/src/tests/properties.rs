@@ -246,6 +246,8 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
     match change {
         Change::Ca(crate::CaChange::CreateCa(new)) => vec![&mut new.key.wrapped],
         Change::Ca(crate::CaChange::RollOverCa(rollover)) => vec![&mut rollover.wrapped],
+        Change::Ca(crate::CaChange::CreateLinkedCa(linked)) => vec![&mut linked.new.key.wrapped],
+        Change::Ca(crate::CaChange::RollOverLinkedCa(linked)) => vec![&mut linked.rollover.wrapped],
         Change::Audit(crate::AuditChange::AddAuditKey(it)) => vec![&mut it.key.wrapped],
         Change::Cluster(change) => match change {
             ClusterChange::Initialise(first) => vec![&mut first.authority_key.wrapped],
@@ -286,6 +288,8 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
                 .collect(),
             KeyChange::CreateTaggedKey(it) => vec![&mut it.key.wrapped],
             KeyChange::RotateOnDemand(it) => vec![&mut it.0.wrapped],
+            KeyChange::LinkKey(new) => vec![&mut new.key.wrapped],
+            KeyChange::LinkVersion(new) => vec![&mut new.rotation.wrapped],
             KeyChange::UpdateKey(_)
             | KeyChange::ReleaseName(_)
             | KeyChange::RestoreName(_)
@@ -385,6 +389,7 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
         (Replica::empty(), samples::commands()),
         (samples::format_2_history().0, samples::format_3_commands()),
         (samples::format_2_history().0, samples::enrolment_commands()),
+        (super::linked::cluster(), super::linked::history().1),
         (
             {
                 let mut replica = samples::format_2_history().0;
@@ -424,8 +429,12 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
     }
     let expected = [
         "create-key",
+        "create-linked-ca",
         "initialise",
+        "link-key",
+        "link-version",
         "rewrap",
+        "roll-over-linked-ca",
         "rotate-authority",
         "rotate-exposed",
         "rotate-key",

@@ -1,7 +1,7 @@
 //! An in-memory test replica that checks all state invariants after every command.
 
 use model_types::{
-    ClusterId, Epoch, KeyId, Namespace, NodeId, OperationId, Revision, Span, Time, Version,
+    ClusterId, Epoch, KeyId, Namespace, NodeId, OperationId, Purpose, Revision, Span, Time, Version,
 };
 use trust::decode;
 
@@ -376,7 +376,13 @@ fn check_exposures(records: &Map) {
             let wrapped = stored.wrapped.as_ref().expect("the exposed version has key material");
             assert_eq!(under.is_some(), exposure.epochs.contains(&wrapped.epoch));
             let since = view::exposed_at(records, &exposures, key, &stored).unwrap();
-            assert!(since.is_some_and(|since| since <= exposure.at), "since {since:?}");
+            // The KEK protects no secret of a linked signing key.
+            let owner = view::key_by_id(records, key).unwrap().expect("the exposed key exists");
+            if owner.traits.is_linked() && owner.purpose == Purpose::SignVerify {
+                assert_eq!(since, None);
+            } else {
+                assert!(since.is_some_and(|since| since <= exposure.at), "since {since:?}");
+            }
         }
     }
 }
@@ -406,6 +412,12 @@ fn check_key(
     assert_eq!(queued.count(), pending, "pending versions are queued, and no others");
     assert_eq!(view::key_awaits_backup(records, key.id).unwrap(), pending > 0);
     for stored in versions {
+        let has_link = view::key_link(records, key.id, stored.version).unwrap().is_some();
+        assert_eq!(
+            has_link,
+            key.traits.is_linked(),
+            "only linked keys have links, for every version"
+        );
         assert!(stored.revision <= key.revision, "a version's revision must not exceed its key's");
         if let Some(wrapped) = stored.wrapped.as_ref() {
             assert!(

@@ -14,10 +14,13 @@ use super::changes::*;
 use super::continuous_backup::{store, with_kit};
 use super::erasure_hold::{in_old_form, wait};
 use super::lifecycle::{NONE, amend, begin_import, external, hours, step, with};
+use super::linked::{link_ca, link_key, link_version, needs_consent, roll_over};
 use super::replica::{Replica, plan};
 use crate::*;
 
-const KEYS: [&str; 3] = ["plain", "expiry", "import"];
+const KEYS: [&str; 5] = ["plain", "expiry", "import", "linked", "ca-a"];
+const WRAPPED_KEYS: &[&str] = KEYS.split_at(3).0;
+const LINKED_KEYS: &[&str] = KEYS.split_at(3).1;
 
 #[derive(Clone, Debug)]
 enum Event {
@@ -56,8 +59,8 @@ enum Event {
     TotalLoss,
 }
 
-fn event() -> impl Strategy<Value = Event> {
-    let key = || select(&KEYS[..]);
+fn event(keys: &'static [&'static str]) -> impl Strategy<Value = Event> {
+    let key = || select(keys);
     let version = || prop::option::weighted(0.7, 1..4_u32);
     let steps =
         vec![LifecycleStep::Disable, LifecycleStep::Enable, LifecycleStep::CancelDestruction];
@@ -82,7 +85,8 @@ fn event() -> impl Strategy<Value = Event> {
 /// Mixes continuous backup into the other events.
 fn event_with_increments() -> impl Strategy<Value = Event> {
     prop_oneof![
-        8 => event(),
+        8 => event(WRAPPED_KEYS),
+        1 => select(LINKED_KEYS).prop_map(Event::Rotate),
         4 => select(&KEYS[..2]).prop_map(Event::Rotate),
         5 => prop::bool::weighted(0.8).prop_map(|is_recoverable| Event::StoreIncrement { is_recoverable }),
         5 => Just(Event::ReportProgress),
@@ -100,6 +104,8 @@ struct ModelledCluster {
     /// The number of the last event that this state includes.
     event: u64,
     erased: BTreeSet<u64>,
+    /// The private keys that it must not link again without the operators' consent.
+    linked: BTreeSet<u64>,
 }
 
 /// A tombstone list, and what it should prove.
@@ -182,7 +188,11 @@ impl History {
         let expiry = LifecyclePatch { expires_at: hours(100), ..NONE };
         replica.expect_ok(with("expiry", expiry, |key| key.wrapped = material(2)));
         replica.expect_ok(external("import"));
-        let live = ModelledCluster { replica, founded_by: 0, event: 0, erased: BTreeSet::new() };
+        replica.expect_ok(link_key("linked", 3));
+        replica.expect_ok(link_ca("a", 4));
+        let linked = BTreeSet::from([3, 4]);
+        let live =
+            ModelledCluster { replica, founded_by: 0, event: 0, erased: BTreeSet::new(), linked };
         Self {
             backups: vec![live.clone()],
             destination: live.clone(),
@@ -212,14 +222,7 @@ impl History {
             )
         };
         match event {
-            Event::Rotate(key) => {
-                let from = before.key(key).latest();
-                self.submit(RotateKey {
-                    target: target(key),
-                    from,
-                    wrapped: material(self.counter),
-                });
-            }
+            Event::Rotate(key) => self.rotate(key),
             Event::Step(key, version, taken) => self.submit(step(key, version.map(Version), taken)),
             Event::ScheduleDestruction(key, version) => self.submit(schedule(key, version)),
             Event::Destroy(key, version) => {
@@ -265,6 +268,20 @@ impl History {
         }
         wait(&mut self.live.replica, MINUTE);
         self.live.erased.extend(lost(&before, &self.live.replica));
+    }
+
+    /// Adds a version in the way that the key allows.
+    fn rotate(&mut self, key: &str) {
+        let from = self.live.replica.key(key).latest();
+        let number = self.counter;
+        let change: Change = match key {
+            "linked" => link_version(key, from, number).into(),
+            "ca-a" => roll_over("a", from, number).into(),
+            _ => RotateKey { target: target(key), from, wrapped: material(number) }.into(),
+        };
+        if self.live.replica.submit(change).is_ok() && LINKED_KEYS.contains(&key) {
+            self.live.linked.insert(number);
+        }
     }
 
     /// Uses all material that the cluster allows, and checks that a total loss now would keep it.
@@ -357,9 +374,16 @@ impl History {
             assert!(list.is_old_form || !list.erased.contains(&number), "{number} was erased");
         }
         wait(&mut replica, MINUTE);
+        let mut linked = backup.linked.clone();
+        if let Some(list) = list.filter(|list| !list.is_old_form) {
+            linked.extend(list.source.linked.intersection(&(&list.revoked | &list.erased)));
+        }
+        for number in &linked {
+            assert!(needs_consent(&replica, *number), "{number} can be linked again");
+        }
         let event = self.counter;
-        self.live =
-            ModelledCluster { replica, founded_by: event, event, erased: &backup.erased | &erased };
+        let erased = &backup.erased | &erased;
+        self.live = ModelledCluster { replica, founded_by: event, event, erased, linked };
     }
 }
 
@@ -368,7 +392,7 @@ proptest! {
 
     #[test]
     fn a_restore_erases_only_what_was_erased_and_keeps_every_revocation(
-        events in prop::collection::vec(event(), 20..50),
+        events in prop::collection::vec(event(WRAPPED_KEYS), 20..50),
     ) {
         let mut history = History::new();
         for event in events {
@@ -379,6 +403,16 @@ proptest! {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(10))]
+
+    #[test]
+    fn a_restore_keeps_the_revocations_and_hashes_of_linked_keys(
+        events in prop::collection::vec(event(LINKED_KEYS), 20..40),
+    ) {
+        let mut history = History::new();
+        for event in events {
+            history.run(event);
+        }
+    }
 
     #[test]
     fn with_backup_before_use_the_destination_has_all_material_that_was_used(
