@@ -18,8 +18,8 @@ use crate::frontend::RestFrontend;
 use crate::handlers::audit::{audit_log, report, sinks, witnesses};
 use crate::handlers::cluster::{backup, kits, maintenance, members, settings, status};
 use crate::handlers::keys::{
-    agreement, aliases, attributes, encryption, inventory, jwt, lifecycle, manage, public, raw,
-    signing, transfer, versions,
+    agreement, aliases, attributes, encryption, inventory, jwt, lifecycle, link, manage, public,
+    raw, signing, transfer, versions,
 };
 use crate::handlers::sys;
 use crate::parse::pagination;
@@ -311,6 +311,10 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .may_take::<wire::KeyBackupRequest>().returns::<wire::KeyBackup>(), transfer::back_up)
         .on(post("/v1/keys/{name}/migrate", Action::MigrateKey, "Copy versions of a key from Vault, and create the key if needed")
             .takes::<wire::MigrateKey>().returns::<wire::Key>(), transfer::migrate)
+        .on(post("/v1/keys/{name}/link", Action::LinkKey, "Create a key whose private key stays in a signing token")
+            .takes::<wire::LinkKey>().creates::<wire::Key>(), link::key)
+        .on(post("/v1/keys/{name}/link-version", Action::LinkVersion, "Add a version to a linked key")
+            .takes::<wire::LinkVersion>().returns::<wire::Key>(), link::version)
         .on(post("/v1/keys/restore", Action::RestoreKey, "Restore a key from its backup")
             .takes::<wire::RestoreKey>().with_ciphertexts().returns::<wire::Key>(), transfer::restore)
         .on(get("/v1/backup-recipient", Action::ShowBackupRecipient, "Show the public key with which other clusters encrypt key backups for this one")

@@ -14,6 +14,7 @@ use gateway::{CertificateOrder, Dispatcher, SecretOutput, Services};
 use model_types::{Name, Version};
 use zeroize::Zeroizing;
 
+use crate::handlers::keys::link::ca_source;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -24,8 +25,13 @@ use crate::response::reply::{Reply, StreamedReply};
 pub(crate) const PEM: &str = "application/x-pem-file";
 pub(crate) const CRL: &str = "application/pkix-crl";
 
+pub(crate) type RolloverBody =
+    wire::Extended<wire::Extended<wire::RollOverCa, wire::KeepSubject>, wire::CaLink>;
+
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let created = dispatcher.dispatch(&call.request, &CreateCa { new: call.json()? }).await?;
+    let wire::Extended { base: new, extension: link } = call.json()?;
+    let request = CreateCa { new, link: ca_source(link)? };
+    let created = dispatcher.dispatch(&call.request, &request).await?;
     Reply::from_change(created, |ca| Ok(ca_reply(ca)?.status(StatusCode::CREATED)))
 }
 
@@ -60,11 +66,11 @@ pub(crate) async fn roll_over(
     call: RestRequest,
 ) -> HandlerResult {
     let ca = call.path_name("ca")?;
-    let body: Option<wire::Extended<wire::RollOverCa, wire::KeepSubject>> =
-        call.json_or_default()?;
-    let (options, keeps_subject) =
-        body.map(|body| (body.base, body.extension.0)).unwrap_or_default();
-    let request = RollOverCa { ca, options, keeps_subject };
+    let body: Option<RolloverBody> = call.json_or_default()?;
+    let (options, keeps_subject, link) = body
+        .map(|body| (body.base.base, body.base.extension.0, body.extension))
+        .unwrap_or_default();
+    let request = RollOverCa { ca, options, keeps_subject, link: ca_source(link)? };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, ca_reply)
 }
 

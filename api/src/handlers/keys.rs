@@ -7,6 +7,7 @@ pub(crate) mod encryption;
 pub(crate) mod inventory;
 pub(crate) mod jwt;
 pub(crate) mod lifecycle;
+pub(crate) mod link;
 pub(crate) mod manage;
 pub(crate) mod public;
 pub(crate) mod raw;

@@ -17,11 +17,14 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
     Some(json!({"examples": [example]}))
 }
 
+/// Examples for the fields of CAs and of linked keys.
 fn for_ca_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("CreateCa" | "CertificateAuthority", "name") => json!("internal"),
         ("CreateCa" | "CertificateAuthority", "subject") => json!("CN=Example Internal"),
         ("CreateCa" | "CertificateAuthority", "algorithm") => json!("ecdsa-p256"),
+        ("LinkSource" | "KeyLink", "token") => json!("release"),
+        ("LinkSource" | "KeyLink", "object") => json!("release-2027"),
         ("CertificateAuthority", "key") => json!("ca-internal"),
         ("CertificateAuthority", "state") => json!("enabled"),
         ("PutProfile" | "Profile", "dns_names") => json!(["*.shop.example"]),

@@ -15,7 +15,8 @@ use model_types::limits::{
     TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
 use model_types::{
-    Algorithm, KeyName, Name, NodeName, PROFILE_ENTRIES_MAX, Right, RightGroup, Scheme, host,
+    Algorithm, KeyName, Name, NodeName, Origin, PROFILE_ENTRIES_MAX, Right, RightGroup, Scheme,
+    host,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -39,6 +40,8 @@ const LONG_ID: &str = "^[0-9a-f]{64}$";
 /// The maximum number of entries in each list of an identity provider's configuration, such as its
 /// JWT audiences or OAuth scopes.
 const ISSUER_LIST_MAX: usize = 16;
+/// The maximum number of bytes in the label or the id of an object in a signing token.
+const TOKEN_OBJECT_MAX: usize = 256;
 
 /// The constraints that apply to a named schema as a whole.
 pub(super) fn for_schema(name: &str) -> Option<Value> {
@@ -80,6 +83,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
             let selects_nothing = json!({"properties": {"namespace": {"not": {"type": "string"}}, "all": {"const": false}, "ids": {"maxItems": 0}}});
             json!({"minProperties": 1, "maxProperties": 1, "not": selects_nothing})
         }
+        "LinkSource" => one_of("object", "object_id"),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
         // This is the schema of a node id. An earlier release published it under the name `u64`,
@@ -99,7 +103,7 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateKey" | "RestoreKey", "name")
         | ("Reencrypt", "to_key")
         | ("Wrap" | "PutAlias", "key") => key_name(),
-        ("CreateKey" | "UpdateKey", "description") => {
+        ("CreateKey" | "UpdateKey" | "LinkKey", "description") => {
             json!({"pattern": TEXT, "maxLength": DESCRIPTION_MAX})
         }
         ("RotationRequest" | "RotationPatch", "next_at") => json!({"readOnly": true}),
@@ -129,7 +133,7 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
             json!({"minimum": 1, "maximum": u32::MAX})
         }
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
-        ("CreateKey" | "CreateNamespace", "labels") => labels(&json!("string")),
+        ("CreateKey" | "CreateNamespace" | "LinkKey", "labels") => labels(&json!("string")),
         ("UpdateKey" | "UpdateNamespace", "labels") => labels(&json!(["string", "null"])),
         ("CsrRequest" | "SelfSigned", "subject") => json!({"maxLength": SUBJECT_MAX}),
         ("AuditText", "text")
@@ -221,7 +225,21 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("ActivityQuery", "records_max") | ("SettingsPatch", "rewrap_rate") => {
             json!({"maximum": u32::MAX})
         }
-        _ => return for_access_field(schema, field),
+        _ => return for_link_field(schema, field).or_else(|| for_access_field(schema, field)),
+    })
+}
+
+/// The constraints on the fields that concern linked keys.
+fn for_link_field(schema: &str, field: &str) -> Option<Value> {
+    Some(match (schema, field) {
+        ("CreateKey", "origin") => only(Origin::ALL, |origin| *origin != Origin::Linked),
+        ("LinkSource", "token") => json!({"pattern": Name::PATTERN}),
+        ("LinkSource", "object") => json!({"minLength": 1, "maxLength": TOKEN_OBJECT_MAX}),
+        ("LinkSource", "object_id") => {
+            json!({"pattern": "^([0-9a-fA-F]{2})+$", "maxLength": 2 * TOKEN_OBJECT_MAX})
+        }
+        ("LinkSource", "public_key_hash") => json!({"pattern": "^[0-9a-fA-F]{64}$"}),
+        _ => return None,
     })
 }
 

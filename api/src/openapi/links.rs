@@ -28,6 +28,7 @@ const LINKS: &[(Action, LinkSource, &[Action])] = &[
         Action::ShowKey, Action::UpdateKey, Action::RotateKey, Action::Encrypt, Action::MakeDataKey,
         Action::ListVersions, Action::DisableKey, Action::ScheduleKeyDestruction,
     ]),
+    (Action::LinkKey, NAME, &[Action::ShowKey, Action::ShowPublicKey, Action::Sign, Action::LinkVersion]),
     (Action::RotateKey, Version, &[Action::DisableVersion, Action::ScheduleVersionDestruction]),
     (Action::DisableKey, NAME, &[Action::EnableKey]),
     (Action::ScheduleKeyDestruction, NAME, &[Action::CancelKeyDestruction]),

@@ -99,6 +99,12 @@ fn description(route: &Route) -> String {
     if route.action == Action::SignIntermediate {
         lines.push("Also needs a policy that permits `export_key`.".into());
     }
+    if route.action == Action::LinkKey {
+        lines.push("Also needs `create_key`.".into());
+    }
+    if matches!(route.action, Action::CreateCa | Action::RollOverCa) {
+        lines.push("With `link`, also needs `import_key` on the CA's key.".into());
+    }
     if route.request.is_some() {
         lines.push(format!("The body must not exceed {} MiB.", route.body_max >> 20));
     }

@@ -52,7 +52,7 @@ const CONTRACT: &str = "
     POST /v1/keys/{name}/derive  GET /v1/keys/{name}/public-key  GET /v1/jwks
     POST /v1/keys/{name}/csr  POST /v1/keys/{name}/certificates  GET /v1/keys/{name}/certificates
     POST /v1/keys/{name}/wrap  POST /v1/keys/{name}/unwrap  POST /v1/keys/{name}/import-parameters
-    POST /v1/keys/{name}/migrate
+    POST /v1/keys/{name}/migrate  POST /v1/keys/{name}/link  POST /v1/keys/{name}/link-version
     POST /v1/keys/{name}/import  POST /v1/keys/{name}/export  POST /v1/keys/{name}/backup
     POST /v1/keys/restore  GET /v1/backup-recipient
     POST /v1/auth/login  POST /v1/auth/logout  GET /v1/auth/self  GET /v1/auth/issuers

@@ -23,6 +23,7 @@ fn every_error_maps_to_a_status_and_code() {
         (Error::TooFewSigners { expected: 2, found: 1 }, 422, Code::CryptographicFailure),
         (Error::RateLimited(text().into()), 429, Code::RateLimited),
         (Error::HsmUnavailable, 503, Code::HsmUnavailable),
+        (Error::SigningTokenUnavailable("x".into()), 503, Code::HsmUnavailable),
         (Error::NotBackedUp, 503, Code::NotBackedUp),
         (Error::StorageFull, 503, Code::StorageFull),
         (Error::ShuttingDown, 503, Code::ShuttingDown),

@@ -18,6 +18,7 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         tags,
         warnings,
         backed_up,
+        link,
     } = details;
     let life = &key.lifecycle;
     let length = |span: model_types::Span| wire::Span(span.0);
@@ -79,6 +80,27 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         tags,
         warnings,
         backed_up,
+        link: link.as_deref().map(key_link).map(Box::new),
+    }
+}
+
+fn key_link(link: &model::KeyLink) -> wire::KeyLink {
+    let model::DeviceClaims { local, sensitive, always_sensitive, extractable, never_extractable } =
+        link.claims;
+    wire::KeyLink {
+        token: link.token.to_string(),
+        object: link.object_label.clone(),
+        object_id: hex::encode(&link.object_id),
+        public_key_hash: hex::encode(link.public_key_hash),
+        device_serial: link.device_serial.clone(),
+        device_model: link.device_model.clone(),
+        device_claims: wire::DeviceClaims {
+            local,
+            sensitive,
+            always_sensitive,
+            extractable,
+            never_extractable,
+        },
     }
 }
 
@@ -94,7 +116,7 @@ pub(crate) fn remains(remains: &model::ResidualCopies) -> wire::Remains {
 }
 
 pub(crate) fn version(
-    VersionDetails { version, usage: counters, exposed_at, backed_up, .. }: &VersionDetails,
+    VersionDetails { version, usage: counters, exposed_at, backed_up, link, .. }: &VersionDetails,
 ) -> wire::Version {
     wire::Version {
         version: version.version.0,
@@ -108,6 +130,7 @@ pub(crate) fn version(
         compromised: compromise(&version.phase),
         usage: usage(*counters),
         last_used_at: counters.last.map(time),
+        link: link.as_deref().map(key_link).map(Box::new),
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod inventory;
 pub(crate) mod jwt;
 pub(crate) mod key;
 pub(crate) mod lifecycle;
+pub(crate) mod link;
 pub(crate) mod migration;
 pub(crate) mod operation;
 pub(crate) mod raw;

@@ -79,6 +79,9 @@ pub use keys::key::{
     UpdateKey, Version, VersionState, Versions,
 };
 pub use keys::lifecycle::*;
+pub use keys::link::{
+    CaLink, DeviceClaims, KeyLink, LinkConsent, LinkKey, LinkSource, LinkVersion,
+};
 pub use keys::migration::*;
 pub use keys::operation::{
     Answer, Ciphertext, DataKey, DataKeyRequest, Decrypt, DryRun, Encrypt, Input, Items, Outcome,

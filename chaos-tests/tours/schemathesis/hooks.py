@@ -51,6 +51,7 @@ REASONS = [
     ("invalid_argument", "would do nothing for this issuer|`audiences` needs"),
     # Names that mean something else, or nothing, in this cluster.
     ("invalid_argument", "that does not exist|no machine|cannot authenticate|`operator` is a cluster-wide role"),
+    ("invalid_argument", r"no node has `\[signing_tokens|`object` must have 1 to \d+ bytes"),
     ("invalid_argument", "`principal` must be a machine of this namespace"),
     ("invalid_argument", "must not be `schema`|must not be named `machine`"),
     ("invalid_argument", "this credential is not a session|`(recipient|public_key)` (is not|must be) a valid"),

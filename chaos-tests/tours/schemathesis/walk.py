@@ -67,6 +67,18 @@ class Walk:
         is_json = response.headers.get("content-type", [""])[0].partition(";")[0] == "application/json"
         return response.json() if is_json else None
 
+    def expect_problem(self, name: str, code: str, /, body: Any, **path: Any) -> None:
+        """Sends a valid request that cannot succeed in this cluster."""
+        case = self.operations[name].Case(path_parameters=path, body=body, media_type="application/json")
+        response = case.call(
+            base_url=os.environ["STRONGROOM_ADDR"],
+            headers={"Authorization": f"Bearer {self.token}"},
+            verify=str(CA),
+        )
+        if response.json().get("code") != code:
+            sys.exit(f"{name} does not fail with {code}: {response.status_code} {response.text}")
+        self.done.add(name)
+
     def request_approval(self, name: str, /, **path: Any) -> Any:
         """Sends a request that a rule covers, and returns the stored request."""
         case = self.operations[name].Case(path_parameters=path)
@@ -91,6 +103,10 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     ask("list_keys", query={"page_size": 1, "label": "team:tour", "state": "enabled"})
     ask("update_key", {"description": "Cards", "labels": {"team": None}, "rotation": None}, name=name)
     ask("rotate_key", name=name)
+    # The nodes have no signing token.
+    link = {"link": {"token": "release", "object": "tour"}}
+    walk.expect_problem("link_key" + suffix, "invalid_argument", link, name=f"{name}-linked", **place)
+    walk.expect_problem("link_version" + suffix, "unsupported_for_key", link, name=name, **place)
     item = {"plaintext": HELLO, "aad": HELLO}
     sealed = ask("encrypt", item, name=name)["ciphertext"]
     ask("encrypt", {"batch": [item, item]}, name=name)

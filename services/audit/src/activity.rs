@@ -303,7 +303,8 @@ impl ActivityScan {
 /// What a successful request on a key gives an attacker.
 fn risk(leaf: &LeafOf<&str>) -> Option<KeyRisk> {
     match leaf.action {
-        "export_key" | "back_up_key" | "import_key" | "restore_key" => Some(KeyRisk::Material),
+        "export_key" | "back_up_key" | "import_key" | "restore_key" | "link_key"
+        | "link_version" => Some(KeyRisk::Material),
         // With two keys, one of them was wrapped under the other.
         "wrap" if leaf.keys.len() > 1 => Some(KeyRisk::Material),
         "sign" | "mac" | "make_csr" | "sign_certificate" | "issue_certificate"

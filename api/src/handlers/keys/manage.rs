@@ -83,6 +83,11 @@ fn new_key(
     derivation: wire::KeyDerivation,
     public_key: Vec<u8>,
 ) -> Result<NewKey, ApiError> {
+    if body.origin == Some(wire::Origin::Linked) {
+        return Err(ApiError::invalid(
+            "`origin` must not be linked here: use `strongroom key link`, or the operation `link_key`",
+        ));
+    }
     let rotation = body.rotation;
     let limits = body.limits.unwrap_or_default();
     reject_next_at(rotation.and_then(|rotation| rotation.next_at))?;
@@ -263,7 +268,7 @@ fn key_patch(body: wire::UpdateKey) -> Result<KeyPatch, ApiError> {
     })
 }
 
-fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<Label, Label>, ApiError> {
+pub(super) fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<Label, Label>, ApiError> {
     let label = |(name, value)| Ok((Label::name(name)?, Label::value(value)?));
     labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(invalid)
 }
@@ -298,6 +303,16 @@ mod tests {
 
     fn patched(json: &str) -> Result<KeyPatch, ApiError> {
         key_patch(serde_json::from_str(json).unwrap())
+    }
+
+    #[test]
+    fn a_linked_key_cannot_be_created_without_a_link() {
+        let create = |origin| {
+            let body = wire::CreateKey { name: "a".into(), origin, ..wire::CreateKey::default() };
+            new_key(body, wire::KeyDerivation::None, Vec::new())
+        };
+        assert!(create(Some(wire::Origin::External)).is_ok());
+        assert!(create(Some(wire::Origin::Linked)).is_err());
     }
 
     #[test]

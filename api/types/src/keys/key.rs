@@ -161,6 +161,10 @@ pub struct Key {
     /// Present if the key came from Vault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<crate::KeyMigration>,
+    /// For a linked key, where the private key of the primary version is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<crate::KeyLink>))]
+    pub link: Option<Box<crate::KeyLink>>,
 }
 
 fn software() -> Word<Protection> {
@@ -263,7 +267,8 @@ pub struct CreateKey {
     /// How the key may be exported. Defaults to `none`, and cannot be changed later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<Export>,
-    /// Whether the key material is generated or imported. Defaults to `generated`.
+    /// Whether the key material is generated or imported. Defaults to `generated`. For `linked`, use
+    /// the operation `link_key` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
     /// When the key becomes usable. Until then its state is `pre_active`.
@@ -394,6 +399,10 @@ pub struct Version {
     /// When this key version was last used. It equals `usage.last_used_at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
+    /// For a linked key, where the private key of this version is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<crate::KeyLink>))]
+    pub link: Option<Box<crate::KeyLink>>,
 }
 
 /// A page of versions of a key.

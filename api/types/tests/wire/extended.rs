@@ -20,3 +20,15 @@ fn the_extension_is_optional_and_both_parts_are_checked() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn an_empty_link_is_not_taken_for_an_absent_one() {
+    let parse =
+        |text: &str| body::parse::<Extended<wire::RollOverCa, wire::CaLink>>(text.as_bytes());
+    for text in ["{}", r#"{"link":{"token":""}}"#, r#"{"link":{"token":"a","object":"b"}}"#] {
+        assert_eq!(serde_json::to_string(&parse(text).unwrap()).unwrap(), text);
+    }
+    for text in [r#"{"link":null}"#, r#"{"link":{}}"#] {
+        assert!(parse(text).is_err(), "{text}");
+    }
+}

@@ -58,6 +58,10 @@ async fn every_way_to_destroy_export_or_widen_access_waits_and_no_revocation_doe
     }
     // A request that cannot succeed is not put before approvers.
     destroy(ann, "absent").await.assert_code("not_found");
+    // The last rule covers linking, but the node has no signing token and no linked key.
+    let link = json!({"link": {"token": "release", "object": "a"}});
+    ann.send("POST /v1/keys/new/link", link.clone()).await.assert_code("invalid_argument");
+    ann.send("POST /v1/keys/k/link-version", link).await.assert_code("unsupported_for_key");
 
     for (call, body) in [
         ("POST /v1/keys/k/encrypt", json!({"plaintext": "aGk="})),

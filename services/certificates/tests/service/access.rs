@@ -138,12 +138,13 @@ fn a_new_ca_with_the_parents_name_does_not_sign_the_rollover() {
     let root = create_ca(&node);
     let parent = Some("a".into());
     let new = CreateCa { name: "b".into(), subject: "CN=B".into(), parent, ..CreateCa::default() };
-    root.send(&requests::CreateCa { new }).unwrap();
+    root.send(&requests::CreateCa { new, link: None }).unwrap();
     let roll_over = || {
         root.send(&requests::RollOverCa {
             ca: name("b"),
             options: RollOverCa { ttl: None },
             keeps_subject: false,
+            link: None,
         })
     };
     roll_over().unwrap();

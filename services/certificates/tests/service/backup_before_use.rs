@@ -17,7 +17,7 @@ fn a_late_ca_key_shows_no_certificate_or_request() {
     let old_chain = sign_one(&root).unwrap().chain;
     let new =
         |ca: &str| CreateCa { name: ca.into(), subject: "CN=B".into(), ..CreateCa::default() };
-    let create = |new| root.send(&requests::CreateCa { new });
+    let create = |new| root.send(&requests::CreateCa { new, link: None });
     thread::scope(|scope| {
         scope.spawn(|| assert_eq!(create(new("root")).unwrap().value.chain, None));
         scope.spawn(|| create(CreateCa { external: true, ..new("external") }).unwrap());
@@ -25,6 +25,7 @@ fn a_late_ca_key_shows_no_certificate_or_request() {
             ca: name("a"),
             options: RollOverCa { ttl: None },
             keeps_subject: false,
+            link: None,
         };
         let ca = root.send(&rollover).unwrap().value;
         assert_eq!((ca.version, ca.backed_up), (1, Some(false)));

@@ -22,13 +22,18 @@ fn routes<'a>(node: &'a TestNode, root: &'a Caller<'a>) -> [Route<'a>; 4] {
     let create = move |ca: String| {
         let parent = Some("a".into());
         let new = CreateCa { name: ca, subject: "CN=B".into(), parent, ..CreateCa::default() };
-        root.send(&requests::CreateCa { new }).map(drop)
+        root.send(&requests::CreateCa { new, link: None }).map(drop)
     };
     create("child".into()).unwrap();
     let roll_over = move || {
         let options = RollOverCa { ttl: None };
-        root.send(&requests::RollOverCa { ca: name("child"), options, keeps_subject: false })
-            .map(drop)
+        root.send(&requests::RollOverCa {
+            ca: name("child"),
+            options,
+            keeps_subject: false,
+            link: None,
+        })
+        .map(drop)
     };
     [
         ("native", Box::new(move || sign_one(root).map(drop))),
@@ -137,7 +142,8 @@ fn a_forbid_of_one_version_stops_every_signature_until_a_rollover() {
         assert!(sign().is_err_and(|error| error.is_denial()), "{route}");
     }
     let options = RollOverCa { ttl: None };
-    root.send(&requests::RollOverCa { ca: name("a"), options, keeps_subject: false }).unwrap();
+    root.send(&requests::RollOverCa { ca: name("a"), options, keeps_subject: false, link: None })
+        .unwrap();
     for (route, sign) in &routes {
         assert_eq!(sign(), Ok(()), "{route}");
     }

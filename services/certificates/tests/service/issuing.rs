@@ -43,7 +43,7 @@ pub(crate) fn put(caller: &Caller<'_>, new: PutProfile) -> Result<(), Error> {
 pub(crate) fn create_ca(node: &TestNode) -> Caller<'_> {
     let root = node.root();
     let new = CreateCa { name: "a".into(), subject: "CN=A".into(), ..CreateCa::default() };
-    root.send(&requests::CreateCa { new }).unwrap();
+    root.send(&requests::CreateCa { new, link: None }).unwrap();
     put(&root, rules(&root)).unwrap();
     root
 }

@@ -36,12 +36,14 @@ fn create_child(root: &Caller<'_>, ca: &str, parent: &str) -> CertificateAuthori
     let parent = Some(parent.into());
     let new =
         CreateCa { name: ca.into(), subject: format!("CN={ca}"), parent, ..CreateCa::default() };
-    root.send(&requests::CreateCa { new }).unwrap().value
+    root.send(&requests::CreateCa { new, link: None }).unwrap().value
 }
 
 fn roll_over(root: &Caller<'_>, ca: &str) -> CertificateAuthority {
     let options = RollOverCa { ttl: None };
-    root.send(&requests::RollOverCa { ca: name(ca), options, keeps_subject: false }).unwrap().value
+    root.send(&requests::RollOverCa { ca: name(ca), options, keeps_subject: false, link: None })
+        .unwrap()
+        .value
 }
 
 /// Returns a serial number of the CA `a` that it never issued.

@@ -110,7 +110,7 @@ fn an_external_intermediate_cannot_have_another_spelling_of_its_roots_subject() 
     let root = node.root();
     let subject = "CN=My Root,O=Bank".into();
     let new = CreateCa { name: "a".into(), subject, ..CreateCa::default() };
-    root.send(&requests::CreateCa { new }).unwrap();
+    root.send(&requests::CreateCa { new, link: None }).unwrap();
     permit_export(&root);
     for common_name in ["my root", "My  Root", " My Root "] {
         let new = SignIntermediate {
@@ -132,14 +132,20 @@ fn no_rollover_or_intermediate_gives_a_root_both_kinds() {
         let parent = Some("a".into());
         let new =
             CreateCa { name: "b".into(), subject: "CN=B".into(), parent, ..CreateCa::default() };
-        root.send(&requests::CreateCa { new }).unwrap();
+        root.send(&requests::CreateCa { new, link: None }).unwrap();
         let mut steps: [&dyn Fn() -> Result<(), Error>; 2] =
             [&|| sign_intermediate(&root).map(drop), &|| put_people(&root, "b")];
         steps.rotate_left(starts_with_profile.into());
         steps[0]().unwrap();
         steps[1]().assert_code("wrong_state");
         let options = RollOverCa { ttl: None };
-        root.send(&requests::RollOverCa { ca: name("a"), options, keeps_subject: false }).unwrap();
+        root.send(&requests::RollOverCa {
+            ca: name("a"),
+            options,
+            keeps_subject: false,
+            link: None,
+        })
+        .unwrap();
         steps[1]().assert_code("wrong_state");
         steps[0]().unwrap();
     }
@@ -154,7 +160,7 @@ fn a_chain_without_its_root_does_not_count_as_another_root() {
         let external = parent.is_none();
         let subject = format!("CN={ca}");
         let new = CreateCa { name: ca.into(), subject, parent, external, ..CreateCa::default() };
-        root.send(&requests::CreateCa { new }).unwrap();
+        root.send(&requests::CreateCa { new, link: None }).unwrap();
     }
     let new = SignIntermediate {
         csr: root.send(&requests::ShowCaCsr { ca: name("c") }).unwrap().value.csr,
@@ -178,7 +184,7 @@ fn storing_the_certificate_of_a_newer_key_is_a_rotation() {
         external: true,
         ..CreateCa::default()
     };
-    root.send(&requests::CreateCa { new }).unwrap();
+    root.send(&requests::CreateCa { new, link: None }).unwrap();
     let certify_newest_key = || {
         let new = SignIntermediate {
             csr: root.send(&requests::ShowCaCsr { ca: name("c") }).unwrap().value.csr,
@@ -189,7 +195,8 @@ fn storing_the_certificate_of_a_newer_key_is_a_rotation() {
     };
     let first = certify_newest_key();
     let options = RollOverCa { ttl: None };
-    root.send(&requests::RollOverCa { ca: name("c"), options, keeps_subject: false }).unwrap();
+    root.send(&requests::RollOverCa { ca: name("c"), options, keeps_subject: false, link: None })
+        .unwrap();
     let second = certify_newest_key();
     let text = r#"forbid(principal, action in Action::"any_rotate", resource);"#;
     root.put_policy(RequestTarget::Namespace, "no", text).unwrap();
