@@ -16,20 +16,22 @@ use wire::{
 use crate::choice::one_of;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
+use crate::key::link::{LinkOptions, SignedLink};
 use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a CA and its key; without `--parent` or `--external`, it is a root
     ///
-    /// Requires the role `officer`. The CA issues nothing until an admin gives it a profile.
+    /// Requires the role `officer`. The CA issues nothing until an admin gives it a profile. With
+    /// `--token`, its key is an existing one that stays in that signing token.
     Create {
         /// The name of the CA
         name: String,
         /// The distinguished name, such as 'CN=Example Root,O=Example'
         #[arg(long, value_name = "NAME")]
         subject: String,
-        /// The algorithm of the CA's key; default: ecdsa-p256
+        /// The algorithm of the CA's key; default: ecdsa-p256, or that of the linked object
         #[arg(long, value_parser = one_of!(Algorithm, crypto::x509::is_certifiable))]
         algorithm: Option<Algorithm>,
         /// The lifetime of the CA's certificate; default: 10 years for a root, otherwise 5
@@ -41,6 +43,8 @@ pub enum Command {
         /// Have a CA outside the cluster sign this one, with `ca csr` and `ca certificate --store`
         #[arg(long, conflicts_with_all = ["parent", "ttl"])]
         external: bool,
+        #[command(flatten)]
+        link: LinkOptions,
     },
     /// List the CAs
     List,
@@ -69,6 +73,8 @@ pub enum Command {
         ca: String,
     },
     /// Give a CA a new key; the old one goes on signing its revocation list
+    ///
+    /// A CA whose key is linked needs `--token`, and another object in it.
     Rollover {
         /// The name of the CA
         #[arg(id = "ca_name", value_name = "CA")]
@@ -79,6 +85,8 @@ pub enum Command {
         /// Do not add the key's version to the subject; Java then confuses the keys' revocation lists
         #[arg(long)]
         keep_subject: bool,
+        #[command(flatten)]
+        link: LinkOptions,
     },
     /// Say who may request which certificates
     #[command(subcommand)]
@@ -104,9 +112,16 @@ pub enum Command {
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
-        Command::Create { name, subject, algorithm, ttl, parent, external } => {
+        Command::Create { name, subject, algorithm, ttl, parent, external, link } => {
             let body = CreateCa { name, subject, algorithm, ttl, parent, external };
-            show_changed(&client.create_ca(&body).await?, global)
+            let created = match link.sign(&client, global, &key_name(&body.name)).await? {
+                Some(SignedLink { source, client, signers }) => client
+                    .create_linked_ca(&body, source)
+                    .await
+                    .inspect_err(|error| signers.advise(error))?,
+                None => client.create_ca(&body).await?,
+            };
+            show_changed(&created, global)
         }
         Command::List => {
             let cas = client.certificate_authorities().await?;
@@ -137,10 +152,16 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Csr { ca } => {
             global.show(&client.ca_csr(&ca).await?, |request| request.csr.clone())
         }
-        Command::Rollover { ca, ttl, keep_subject } => {
-            let changed = client
-                .roll_over_ca_with(&ca, &RollOverCa { ttl }, KeepSubject(keep_subject))
-                .await?;
+        Command::Rollover { ca, ttl, keep_subject, link } => {
+            let body = RollOverCa { ttl };
+            let keep_subject = KeepSubject(keep_subject);
+            let changed = match link.sign(&client, global, &key_name(&ca)).await? {
+                Some(SignedLink { source, client, signers }) => client
+                    .roll_over_linked_ca(&ca, &body, keep_subject, source)
+                    .await
+                    .inspect_err(|error| signers.advise(error))?,
+                None => client.roll_over_ca_with(&ca, &body, keep_subject).await?,
+            };
             if changed.parent.is_none() && !changed.external {
                 let when = if changed.backed_up == Some(false) {
                     ", as soon as it is backed up"
@@ -160,6 +181,10 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Expiring(expiring) => expiring.run(&client, global).await,
         Command::AcmeBinding(command) => command.run(&client, global).await,
     }
+}
+
+fn key_name(ca: &str) -> String {
+    format!("{}{ca}", model_types::CA_KEY_PREFIX)
 }
 
 fn show_changed(ca: &CertificateAuthority, global: &GlobalOptions) -> Result<(), CliError> {

@@ -9,6 +9,7 @@ mod erasure;
 mod import;
 mod jwks;
 mod lifecycle;
+pub(crate) mod link;
 mod list;
 mod public;
 pub(crate) mod show;
@@ -20,7 +21,6 @@ use clap::Subcommand;
 
 use self::lifecycle::StateChange;
 use self::target::KeySelector;
-use crate::display::output::notice;
 use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
@@ -109,6 +109,11 @@ pub enum Command {
     PublicKey(public::PublicKey),
     /// Import your own key material; it is encrypted for the cluster before it is sent
     Import(import::Import),
+    /// Sign with an RSA or ECDSA key that stays in a PKCS#11 token, such as a network HSM
+    ///
+    /// Requires the policy action `import_key`, and `create_key` for a new key. The cluster stores
+    /// only a reference and the public key, so its backups do not contain the private key.
+    Link(link::Link),
     /// Export the material of a key that was created with `--export`
     Export(transfer::Export),
     /// Back up one key with all its versions
@@ -163,10 +168,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Versions { name } => return show::versions(global, client.versions(&name).await?),
         Command::Rotate { name, stage: true } => {
             let key = client.stage_version(&name).await?;
-            let version = key.latest_version;
-            notice(format!(
-                "staged version {version}; start to use it with `strongroom key primary {name} --version {version}`"
-            ));
+            show::explain_staged(&key);
             return show::key(global, &key);
         }
         Command::Rotate { name, stage: false } => {
@@ -196,6 +198,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Update(update) => return update.run(client, global).await,
         Command::PublicKey(public) => return public.run(client, global).await,
         Command::Import(import) => return import.run(client, global).await,
+        Command::Link(link) => return link.run(client, global).await,
         Command::Export(export) => return export.run(client, global).await,
         Command::Backup(backup) => return backup.run(client, global).await,
         Command::Restore(restore) => return restore.run(client, global).await,

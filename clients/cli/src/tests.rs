@@ -392,3 +392,30 @@ fn the_commands_are_well_formed() {
         assert!(Cli::try_parse_from(args).is_err(), "{line}");
     }
 }
+
+#[test]
+fn a_link_needs_a_token_and_one_object_and_consent_needs_a_hash() {
+    let parses = |line: &str| Cli::try_parse_from(line.split_whitespace()).is_ok();
+    let hash = "ab".repeat(32);
+    let signed = format!("--token t --object o --public-key-hash {hash} --operator-key a");
+    for command in ["key link a", "ca create a --subject CN=A", "ca rollover a"] {
+        for (options, is_valid) in [
+            ("", command != "key link a"),
+            ("--token t --object o --token-file f", true),
+            ("--token t --object-id 01", true),
+            (signed.as_str(), true),
+            ("--token t", false),
+            ("--object o", false),
+            ("--token t --object o --object-id 01", false),
+            ("--token t --object o --public-key-hash 01", false),
+            ("--token t --object o --operator-key a", false),
+            ("--token t --object o --stage", false),
+        ] {
+            let line = format!("strongroom {command} {options}");
+            assert_eq!(parses(&line), is_valid, "{line}");
+        }
+    }
+    let version = "strongroom key link a --token t --object o --new-version";
+    assert!(parses(&format!("{version} --stage")));
+    assert!(!parses(&format!("{version} --label a=b")));
+}

@@ -100,10 +100,13 @@ fn reason_to_skip(
         Kind::Key if matches!(stored.text("purpose"), "opaque" | "public_only") => {
             Some("it consists of data that a client has stored")
         }
+        Kind::Key if stored.text("origin") == "linked" => {
+            Some("it is linked to a private key in a signing token")
+        }
         Kind::Key | Kind::Ca
             if ca.as_ref().is_some_and(|ca| !has_reproducible_parents(state, ca)) =>
         {
-            Some("a CA above it is external or destroyed")
+            Some("a CA above it is external, linked or destroyed")
         }
         Kind::Profile
             if has_subject
@@ -132,9 +135,11 @@ fn has_reproducible_parents(state: &ClusterState, ca: &ObjectId) -> bool {
     let mut current = ca.clone();
     for _ in 0..state.objects.len() {
         let Some(stored) = state.objects.get(&current) else { return false };
-        let key_state = state.objects.get(&current.ca_key()).map(|key| key.text("state"));
+        let key = state.objects.get(&current.ca_key());
+        let key_state = key.map(|key| key.text("state"));
         if current != *ca
             && (stored.response["external"] == true
+                || key.is_some_and(|key| key.text("origin") == "linked")
                 || matches!(key_state, Some("destroyed" | "destruction_scheduled")))
         {
             return false;

@@ -90,6 +90,13 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "key link",
+        &[
+            "strongroom key link releases --token release --object release-2027",
+            "strongroom key link releases --token release --object-id 02 --new-version",
+        ],
+    ),
+    (
         "key export",
         &[
             "strongroom key export orders --out orders.key",
@@ -350,6 +357,14 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "strongroom ca create root --subject CN=Root,O=Example",
             "strongroom ca create internal --subject CN=Internal,O=Example --parent root",
+            "strongroom ca create hardware --subject CN=Hardware,O=Example --token roots --object root-2027",
+        ],
+    ),
+    (
+        "ca rollover",
+        &[
+            "strongroom ca rollover internal",
+            "strongroom ca rollover hardware --token roots --object root-2032",
         ],
     ),
     (

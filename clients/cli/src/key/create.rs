@@ -45,7 +45,7 @@ pub struct Create {
     #[arg(long, conflicts_with = "export")]
     exportable: bool,
     /// With `external`, the key has no material until you run `key import`
-    #[arg(long, value_parser = one_of!(Origin))]
+    #[arg(long, value_parser = one_of!(Origin, |origin| origin != Origin::Linked))]
     origin: Option<Origin>,
     /// With `hsm`, the HSM unwraps the key for every operation, and no node caches it in memory
     #[arg(long, value_parser = one_of!(Protection))]

@@ -45,11 +45,11 @@ impl Destroy {
             confirm(&confirmation_prompt(&key, version, last_used_at), false)?;
         }
         let body = ScheduleDestruction { after, force };
-        let (description, last_used_at, destroy_at) = match version {
+        let (description, last_used_at, destroy_at, link) = match version {
             None => {
                 let key = client.schedule_destruction(&name, &body).await?;
                 show::key(global, &key)?;
-                (name, key.usage.last_used_at, key.destroy_at)
+                (name, key.usage.last_used_at, key.destroy_at, key.link)
             }
             Some(number) => {
                 let version = client.schedule_version_destruction(&name, number, &body).await?;
@@ -58,9 +58,16 @@ impl Destroy {
                     format!("{name} --version {number}"),
                     version.usage.last_used_at,
                     version.destroy_at,
+                    version.link,
                 )
             }
         };
+        if let Some(link) = link {
+            notice(format!(
+                "this only unlinks it: the private key stays in the signing token {} until you destroy it with the vendor's tools",
+                link.token
+            ));
+        }
         if let Some(at) = last_used_at {
             notice(format!("warning: it was last used at {at}"));
         }
@@ -76,12 +83,19 @@ impl Destroy {
 }
 
 fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
+    let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
+    if key.link.is_some() {
+        let version = version.map(|number| format!("version {number} of ")).unwrap_or_default();
+        return format!(
+            "Destroying {version}{} only unlinks it: the private key stays in its signing token.{used} Unlink it?",
+            key.name
+        );
+    }
     // Older servers do not report `latest_version`, but their primary version is always the latest.
     let versions = count(key.latest_version.max(key.primary_version), "version");
     let description = match version {
         Some(version) => format!("version {version} of {} encrypted", key.name),
         None => format!("{} encrypted since {}, with {versions},", key.name, key.created_at),
     };
-    let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
     format!("Everything that {description} will become unreadable.{used} Destroy it?")
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use std::io::IsTerminal;
 
-use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versions};
+use wire::{Compromise, Key, KeyLink, KeyState, Rotation, Time, Transition, Version, Versions};
 
 use crate::admin::node::NodeDirectory;
 use crate::display::output::{facts, notice, or_dash, rows};
@@ -29,15 +29,23 @@ pub(crate) fn explain_late_backup(backed_up: Option<bool>) {
     }
 }
 
+/// Tells the user how to start using the version that was just staged.
+pub(super) fn explain_staged(key: &Key) {
+    let Key { name, latest_version: version, .. } = key;
+    notice(format!(
+        "staged version {version}; start to use it with `strongroom key primary {name} --version {version}`"
+    ));
+}
+
 pub(super) fn version(global: &GlobalOptions, version: &Version) -> Result<(), CliError> {
-    global.show(version, |version| versions_table(std::slice::from_ref(version)))
+    global.show(version, |version| versions_page(std::slice::from_ref(version)))
 }
 
 pub(super) fn versions(global: &GlobalOptions, versions: Vec<Version>) -> Result<(), CliError> {
     for version in versions.iter().filter(|version| version.backed_up == Some(false)) {
         notice(format!("version {} cannot be used until it is backed up", version.version));
     }
-    global.show(&Versions { versions, next_page_token: None }, |all| versions_table(&all.versions))
+    global.show(&Versions { versions, next_page_token: None }, |all| versions_page(&all.versions))
 }
 
 pub(super) fn labels(key: &Key) -> String {
@@ -90,7 +98,8 @@ fn page_with_nodes(key: &Key, nodes: &NodeDirectory) -> Page {
         ("revision", key.revision.to_string()),
     ];
     let set = details(key, nodes).into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let page = facts(always.into_iter().chain(set));
+    let link = key.link.as_deref().into_iter().flat_map(link_facts);
+    let page = facts(always.into_iter().chain(set).chain(link));
     if key.transitions.is_empty() { page } else { page.and(transitions(&key.transitions)) }
 }
 
@@ -152,6 +161,19 @@ fn details(key: &Key, nodes: &NodeDirectory) -> Vec<(&'static str, Option<String
     ]
 }
 
+fn link_facts(link: &KeyLink) -> [(&'static str, String); 8] {
+    [
+        ("signing token", link.token.clone()),
+        ("object", link.object.clone()),
+        ("object id", link.object_id.clone()),
+        ("public key hash", link.public_key_hash.clone()),
+        ("device", link.device_model.clone()),
+        ("device serial", link.device_serial.clone()),
+        ("device claims", format!("{} (not verified)", link.device_claims)),
+        ("private key", "stays in the signing token, and is not in backups".into()),
+    ]
+}
+
 fn destroyed_at(key: &Key) -> Option<Time> {
     let is_end = |it: &&Transition| it.version.is_none() && it.state == KeyState::Destroyed;
     key.transitions.iter().find(is_end).map(|it| it.at)
@@ -175,6 +197,18 @@ fn transitions(transitions: &[Transition]) -> Table {
             [at.to_string(), state.to_string(), or_dash(*version), by.clone()]
         }),
     )
+}
+
+/// The table of versions, followed by the link of each linked one.
+fn versions_page(versions: &[Version]) -> Page {
+    let mut page = Page::from(versions_table(versions));
+    for version in versions {
+        if let Some(link) = &version.link {
+            let number = ("version", version.version.to_string());
+            page = page.and(facts(std::iter::once(number).chain(link_facts(link))));
+        }
+    }
+    page
 }
 
 fn versions_table(versions: &[Version]) -> Table {
@@ -228,6 +262,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_linked_version_shows_the_claims_that_its_device_made() {
+        let version = json!({
+            "version": 1, "state": "enabled", "created_at": "2026-07-01T00:00:00.000Z",
+            "link": {
+                "token": "release", "object": "a", "object_id": "01", "public_key_hash": "ab",
+                "device_serial": "7", "device_model": "m",
+                "device_claims": {"local": true, "extractable": false},
+            },
+        });
+        let text = versions_page(&[serde_json::from_value(version).unwrap()]).to_string();
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        for expected in ["device claims local=true extractable=false (not", "not in backups"] {
+            assert!(text.contains(expected), "{text}");
+        }
+    }
 
     #[test]
     fn optional_fields_follow_the_revision() {

@@ -75,6 +75,8 @@ pub(crate) struct KeyVersion {
     /// Whether the state of the key and version allows signing and encrypting.
     pub(crate) can_protect: bool,
     purpose: Purpose,
+    /// False for a linked key. Its device's claims are not verified, so the library does not repeat
+    /// them as `CKA_LOCAL`, `CKA_ALWAYS_SENSITIVE` or `CKA_NEVER_EXTRACTABLE`.
     is_generated: bool,
     is_exportable: bool,
 }

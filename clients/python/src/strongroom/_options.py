@@ -1,4 +1,4 @@
-"""The options of `keys.create` and `keys.update`, and the requests that they become."""
+"""The options of `keys.create`, `keys.link` and `keys.update`, and the requests that they become."""
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
@@ -96,6 +96,59 @@ class Update(Changeable, Conditions, total=False):
     """From then on only its own policies permit using and changing it, this option too."""
     clear: Iterable[Clearable]
     """The options to take away."""
+
+
+class TokenObject(TypedDict, total=False):
+    """A private key in a signing token. Give either `object` or `object_id`."""
+
+    object: str | None
+    """Its label."""
+    object_id: str | None
+    """Its `CKA_ID`, in hexadecimal."""
+    public_key_hash: str | None
+    """Fail unless its public key has this hash, in hexadecimal."""
+    consent: Mapping[str, bytes] | None
+    """The operators' `statement` and `signatures`, for a private key that the cluster has or once had."""
+
+
+class Linking(TokenObject, total=False):
+    """What `keys.link` takes. The other options mean the same as for `keys.create`."""
+
+    description: str | None
+    labels: Mapping[str, str] | None
+    deletion_protection: bool | None
+    activate_at: datetime | None
+    deactivate_at: datetime | None
+    expires_at: datetime | None
+    max_uses: int | None
+    max_bytes: int | None
+    destruction_unused_for: timedelta | None
+    idempotency_key: str | None
+
+
+class VersionLinking(TokenObject, Conditions, total=False):
+    """What `keys.link_version` takes."""
+
+    stage: bool | None
+    """Publish the version, but make it primary only with `set_primary`."""
+
+
+def linking(name: str, token: str, options: Linking, dry_run: bool) -> Request:
+    """The request that creates a linked key."""
+    return _link(key_path(name, "/link"), token, _known(options, Linking.__optional_keys__), dry_run)
+
+
+def version_linking(name: str, token: str, options: VersionLinking, dry_run: bool) -> Request:
+    """The request that adds a version to a linked key."""
+    return _link(key_path(name, "/link-version"), token, _known(options, VersionLinking.__optional_keys__), dry_run)
+
+
+def _link(path: str, token: str, values: dict[str, Any], dry_run: bool) -> Request:
+    conditions = {condition: values.pop(condition, None) for condition in Conditions.__optional_keys__}
+    link = {"token": token} | {
+        field: values.pop(field) for field in sorted(TokenObject.__optional_keys__ & values.keys())
+    }
+    return Request.change("POST", path, {"link": link, **_body(values)}, dry_run=dry_run, **conditions)
 
 
 def creation(name: str, options: Creation, dry_run: bool) -> Request:

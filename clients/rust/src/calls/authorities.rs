@@ -2,10 +2,10 @@
 
 use http::Method;
 use wire::{
-    AcmeBinding, AcmeBindings, CaCsr, CertificateAuthorities, CertificateAuthority,
+    AcmeBinding, AcmeBindings, CaCsr, CaLink, CertificateAuthorities, CertificateAuthority,
     CreateAcmeBinding, CreateCa, CreatedAcmeBinding, Extended, IssuedCertificate, KeepSubject,
-    Profile, ProfileSubject, Profiles, PutProfile, RevokeIssued, RevokedCertificate, RollOverCa,
-    SetCaCertificate, SignCsr, SignIntermediate,
+    LinkSource, Profile, ProfileSubject, Profiles, PutProfile, RevokeIssued, RevokedCertificate,
+    RollOverCa, SetCaCertificate, SignCsr, SignIntermediate,
 };
 
 use super::Call;
@@ -18,6 +18,16 @@ impl Client {
     /// Creates a CA and its key.
     pub fn create_ca(&self, body: &CreateCa) -> Call<'_, CertificateAuthority> {
         self.value(self.post_request(CAS.to_owned(), body))
+    }
+
+    /// Creates a CA whose private key stays in a signing token.
+    pub fn create_linked_ca(
+        &self,
+        body: &CreateCa,
+        link: LinkSource,
+    ) -> Call<'_, CertificateAuthority> {
+        let body = Extended { base: body, extension: CaLink::from(link) };
+        self.value(self.post_request(CAS.to_owned(), &body))
     }
 
     /// Lists all CAs.
@@ -67,6 +77,19 @@ impl Client {
                 &Extended { base: body, extension: keep_subject },
             ),
         )
+    }
+
+    /// Like [`Self::roll_over_ca_with`], for a CA whose private keys stay in a signing token.
+    pub fn roll_over_linked_ca(
+        &self,
+        ca: &str,
+        body: &RollOverCa,
+        keep_subject: KeepSubject,
+        link: LinkSource,
+    ) -> Call<'_, CertificateAuthority> {
+        let base = Extended { base: body, extension: keep_subject };
+        let body = Extended { base, extension: CaLink::from(link) };
+        self.value(self.post_request(path(ca, "/rollover"), &body))
     }
 
     /// Certifies an intermediate CA whose key is elsewhere.

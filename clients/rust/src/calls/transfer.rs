@@ -2,7 +2,8 @@
 
 use wire::{
     BackupRecipient, DryRun, ExportRequest, Import, ImportParameters, ImportParametersRequest, Key,
-    KeyBackup, KeyBackupRequest, KeyMaterial, MigrateKey, RestoreKey, Unwrap, Wrap, Wrapped,
+    KeyBackup, KeyBackupRequest, KeyMaterial, LinkKey, LinkVersion, MigrateKey, RestoreKey, Unwrap,
+    Wrap, Wrapped,
 };
 
 use super::{Call, key_operation, key_path};
@@ -32,6 +33,16 @@ impl Client {
     /// [`Client::import_parameters`].
     pub fn import_key(&self, name: &str, body: &Import) -> Call<'_, Key> {
         self.value(self.post_request(key_path(name, "/import"), body))
+    }
+
+    /// Creates a key whose private key stays in a signing token.
+    pub fn link_key(&self, name: &str, body: &LinkKey) -> Call<'_, Key> {
+        self.value(self.post_request(key_path(name, "/link"), body))
+    }
+
+    /// Adds a version to a linked key.
+    pub fn link_version(&self, name: &str, body: &LinkVersion) -> Call<'_, Key> {
+        self.value(self.post_request(key_path(name, "/link-version"), body))
     }
 
     /// Exports the material of an exportable key.

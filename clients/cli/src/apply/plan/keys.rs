@@ -117,6 +117,10 @@ pub(super) fn check_new(input: PlanInput<'_>, step: &Step<'_>) -> Result<(), Fie
     {
         return Err(FieldError::new(path, "must be 1 for a new key"));
     }
+    if step.change("origin").is_some_and(|change| change.new == "linked") {
+        let message = "`apply` cannot link a key: run `key link` or `ca create --token` first, then apply again";
+        return Err(FieldError::new("origin", message));
+    }
     if step.change("material_expires_at").is_some() {
         return Err(FieldError::new("material_expires_at", "a new key has no imported material"));
     }

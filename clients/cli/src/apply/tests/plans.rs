@@ -364,3 +364,15 @@ fn a_run_continues_only_with_changes_that_were_confirmed() {
         assert_eq!(confirmed.includes(&rest), is_confirmed);
     }
 }
+
+#[test]
+fn a_linked_key_is_managed_but_never_created_or_exported() {
+    let state = cluster(&json!({"origin": "linked", "link": {"token": "release"}}), &[]);
+    let text = "key = [{ name = 'orders', origin = 'linked' }]";
+    assert_eq!(titles(&state, text, true), Ok(vec![]));
+    let error = titles(&state, &text.replace("orders", "new"), false).unwrap_err();
+    assert!(error.contains("cannot link a key"), "{error}");
+    let export = crate::apply::export::export(&state, NOW);
+    assert!(export.files.values().all(|file| !file.contains("orders")), "{export:?}");
+    assert!(export.omissions.iter().any(|omission| omission.contains("it is linked")));
+}

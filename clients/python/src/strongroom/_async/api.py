@@ -696,6 +696,14 @@ class AsyncApi(AsyncRoutes):
         """Create a public key to which material is sealed for one import."""
         return await self._change("POST", f"/v1/keys/{segment(name)}/import-parameters", body, options)
 
+    async def link_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Create a key whose private key stays in a signing token."""
+        return await self._change("POST", f"/v1/keys/{segment(name)}/link", body, options)
+
+    async def link_version(self, name: str, body: Body, **options: Option) -> Any:
+        """Add a version to a linked key."""
+        return await self._change("POST", f"/v1/keys/{segment(name)}/link-version", body, options)
+
     async def mac(self, name: str, body: Body, **options: Option) -> Any:
         """Compute a message authentication code."""
         return await self._use(f"/v1/keys/{segment(name)}/mac", body, options)

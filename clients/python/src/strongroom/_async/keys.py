@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 from typing import Unpack, overload
 
 from .._encoding import without_none
-from .._options import Conditions, Creation, Update, creation, update
+from .._options import Conditions, Creation, Linking, Update, VersionLinking, creation, linking, update, version_linking
 from .._request import Request, consistency, key_path, label_query
 from ..models import Algorithm, Certificate, Key, KeyOrder, KeyState, PublicKey, Version
 from .lifecycle import AsyncLifecycle
@@ -25,6 +25,26 @@ class AsyncKeys(AsyncLifecycle, AsyncTransfer):
     async def create(self, name: str, *, dry_run: bool = False, **options: Unpack[Creation]) -> Key | None:
         """Create a key, `aes-256-gcm` by default. With `rotation_period` the cluster rotates it by itself."""
         return await self._caller._change(creation(name, options, dry_run), Key)
+
+    @overload
+    async def link(self, name: str, *, token: str, **options: Unpack[Linking]) -> Key: ...
+    @overload
+    async def link(self, name: str, *, token: str, dry_run: bool, **options: Unpack[Linking]) -> Key | None: ...
+    async def link(self, name: str, *, token: str, dry_run: bool = False, **options: Unpack[Linking]) -> Key | None:
+        """Create a key whose RSA or ECDSA private key stays in the signing token `token`."""
+        return await self._caller._change(linking(name, token, options, dry_run), Key)
+
+    @overload
+    async def link_version(self, name: str, *, token: str, **options: Unpack[VersionLinking]) -> Key: ...
+    @overload
+    async def link_version(
+        self, name: str, *, token: str, dry_run: bool, **options: Unpack[VersionLinking]
+    ) -> Key | None: ...
+    async def link_version(
+        self, name: str, *, token: str, dry_run: bool = False, **options: Unpack[VersionLinking]
+    ) -> Key | None:
+        """Add another private key to a linked key, as a new version. This replaces `rotate`."""
+        return await self._caller._change(version_linking(name, token, options, dry_run), Key)
 
     async def read(self, name: str, *, stale: bool = False) -> Key:
         """The key as it is now. With `stale`, as the asked node knows it, which works without a quorum."""

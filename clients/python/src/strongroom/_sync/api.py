@@ -695,6 +695,14 @@ class Api(Routes):
         """Create a public key to which material is sealed for one import."""
         return self._change("POST", f"/v1/keys/{segment(name)}/import-parameters", body, options)
 
+    def link_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Create a key whose private key stays in a signing token."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/link", body, options)
+
+    def link_version(self, name: str, body: Body, **options: Option) -> Any:
+        """Add a version to a linked key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/link-version", body, options)
+
     def mac(self, name: str, body: Body, **options: Option) -> Any:
         """Compute a message authentication code."""
         return self._use(f"/v1/keys/{segment(name)}/mac", body, options)

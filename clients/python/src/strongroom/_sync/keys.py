@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Unpack, overload
 
 from .._encoding import without_none
-from .._options import Conditions, Creation, Update, creation, update
+from .._options import Conditions, Creation, Linking, Update, VersionLinking, creation, linking, update, version_linking
 from .._request import Request, consistency, key_path, label_query
 from ..models import Algorithm, Certificate, Key, KeyOrder, KeyState, PublicKey, Version
 from .lifecycle import Lifecycle
@@ -26,6 +26,26 @@ class Keys(Lifecycle, Transfer):
     def create(self, name: str, *, dry_run: bool = False, **options: Unpack[Creation]) -> Key | None:
         """Create a key, `aes-256-gcm` by default. With `rotation_period` the cluster rotates it by itself."""
         return self._caller._change(creation(name, options, dry_run), Key)
+
+    @overload
+    def link(self, name: str, *, token: str, **options: Unpack[Linking]) -> Key: ...
+    @overload
+    def link(self, name: str, *, token: str, dry_run: bool, **options: Unpack[Linking]) -> Key | None: ...
+    def link(self, name: str, *, token: str, dry_run: bool = False, **options: Unpack[Linking]) -> Key | None:
+        """Create a key whose RSA or ECDSA private key stays in the signing token `token`."""
+        return self._caller._change(linking(name, token, options, dry_run), Key)
+
+    @overload
+    def link_version(self, name: str, *, token: str, **options: Unpack[VersionLinking]) -> Key: ...
+    @overload
+    def link_version(
+        self, name: str, *, token: str, dry_run: bool, **options: Unpack[VersionLinking]
+    ) -> Key | None: ...
+    def link_version(
+        self, name: str, *, token: str, dry_run: bool = False, **options: Unpack[VersionLinking]
+    ) -> Key | None:
+        """Add another private key to a linked key, as a new version. This replaces `rotate`."""
+        return self._caller._change(version_linking(name, token, options, dry_run), Key)
 
     def read(self, name: str, *, stale: bool = False) -> Key:
         """The key as it is now. With `stale`, as the asked node knows it, which works without a quorum."""

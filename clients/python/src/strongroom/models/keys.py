@@ -84,6 +84,35 @@ class KeyMigration:
 
 
 @dataclass(frozen=True, slots=True)
+class DeviceClaims:
+    """What a device reported about a private key, which the cluster cannot verify. `None` if it did not say."""
+
+    local: bool | None = None
+    """Whether the device generated the key."""
+    sensitive: bool | None = None
+    always_sensitive: bool | None = None
+    extractable: bool | None = None
+    never_extractable: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class KeyLink:
+    """Where the private key of a linked version is. No backup of the cluster contains that key."""
+
+    token: str
+    """The name of the signing token in the nodes' configuration."""
+    object: str
+    """The label that the private key had when it was linked."""
+    object_id: str
+    """Its `CKA_ID`, in hexadecimal."""
+    public_key_hash: str
+    """The SHA-256 hash of `PublicKey.raw`, in hexadecimal."""
+    device_serial: str
+    device_model: str
+    device_claims: DeviceClaims
+
+
+@dataclass(frozen=True, slots=True)
 class Key:
     """A key, without its material."""
 
@@ -151,6 +180,8 @@ class Key:
     """The name that this key had until another key took it."""
     backed_up: bool | None = None
     """`False` while a version waits for a backup. `None` without the setting `backup_before_use`."""
+    link: KeyLink | None = None
+    """For a linked key, the link of its primary version."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +202,8 @@ class Version:
     last_used_at: datetime | None = field(default=None, compare=False)
     backed_up: bool | None = None
     """`False` while the version waits for a backup. `None` without the setting `backup_before_use`."""
+    link: KeyLink | None = None
+    """Set if the key is linked."""
 
 
 @dataclass(frozen=True, slots=True)

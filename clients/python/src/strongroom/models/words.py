@@ -65,7 +65,7 @@ KeyState = Literal[
     "destroyed",
 ]
 Export = Literal["none", "sealed", "plaintext"]
-Origin = Literal["generated", "external"]
+Origin = Literal["generated", "external", "linked"]
 KeyDerivation = Literal["none", "context", "convergent"]
 KeyOrder = Literal["name", "created", "last_used", "next_rotation"]
 Scheme = Literal[
