@@ -41,7 +41,7 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
     if !context.may_on_key(Right::UpdateKey) {
         return Err(needs(Right::UpdateKey));
     }
-    let Key { name, description, rotation, labels, revision, .. } =
+    let Key { name, description, rotation, labels, revision, link, .. } =
         context.api.get(api_url(context)).await?;
     let schedule = rotation.map_or([None; 3], |rotation| {
         [Some(rotation.period), rotation.jitter, rotation.retire_after]
@@ -67,10 +67,13 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
         (hidden("revision", if is_conflict { &revision } else { context.submitted_or("revision", &revision) }))
         (hidden("before", context.submitted_or("before", &json!(current).to_string())))
         (text_field("Description", "description", context.submitted_or("description", &current.description), ""))
-        @for ((name, _, label), value) in SCHEDULE.iter().zip(&durations) {
-            (text_field(label, name, context.submitted_or(name, value), ""))
+        // The cluster cannot rotate a linked key.
+        @if link.is_none() {
+            @for ((name, _, label), value) in SCHEDULE.iter().zip(&durations) {
+                (text_field(label, name, context.submitted_or(name, value), ""))
+            }
+            p.small.muted { "A new period counts from now. A disabled version no longer decrypts or verifies." }
         }
-        p.small.muted { "A new period counts from now. A disabled version no longer decrypts or verifies." }
         (text_area("Labels, one on each line", "labels", context.submitted_or("labels", &lines), "name=value"))
         p.small.muted { "Policies can depend on labels, so changing one may change who can use the key." }
         (reason_field(context))

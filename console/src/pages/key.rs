@@ -8,8 +8,8 @@ use maud::{Markup, html};
 use model_types::{NodeId, Right, action_label};
 use serde_json::json;
 use wire::{
-    AuditEntries, Grants, Key, KeyState, Permitted, PermittedSubject, Policies, PrincipalNames,
-    Purpose, Version, Versions, Word,
+    AuditEntries, Grants, Key, KeyLink, KeyState, Permitted, PermittedSubject, Policies,
+    PrincipalNames, Purpose, Version, Versions, Word,
 };
 
 use super::{access_scope, approvals, grants, key_actions, past_access, policies, try_key};
@@ -96,6 +96,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         @if key.state == KeyState::Destroyed { (destroyed_notice(context, &key)) }
         (requests)
         section.card { h2 { "Details" } (details(context, &names, &key)) }
+        @if let Some(link) = &key.link { section.card { h2 { "Link" } (link_details(link)) } }
         @if !versions.is_empty() { section.card { h2 { "Versions" } (timeline(context, &key, &versions)) } }
         @if let Some(users) = &users {
             section.card { h2 { "Who can use it" } (users_table(context, &names, users)) }
@@ -180,8 +181,12 @@ fn destroyed_notice(context: &Context, key: &Key) -> Markup {
                 @for (nodes, before, after) in places { @if !nodes.is_empty() { (before) (list(nodes)) (after) } }
                 @if places.iter().all(|(nodes, ..)| nodes.is_empty()) { "Every member reports that its files hold no copy. " }
             }
-            "Backups that were made while it existed still contain it. "
-            code { "strongroom key erasure" } " lists the known ones in a destruction certificate."
+            @if key.link.is_some() {
+                "Destroying it only unlinked it: the cluster did not erase the private key in the signing token."
+            } @else {
+                "Backups that were made while it existed still contain it. "
+                code { "strongroom key erasure" } " lists the known ones in a destruction certificate."
+            }
         }
     }
 }
@@ -285,7 +290,7 @@ fn details(context: &Context, names: &PrincipalNames, key: &Key) -> Markup {
                     @if let Some(rotation) = &key.rotation {
                         "every " (duration(rotation.period)) ", next " (time(context, rotation.next_at))
                         @if let Some(after) = rotation.retire_after { "; a replaced version is disabled after " (duration(after)) }
-                    } @else { "manual" }
+                    } @else if key.link.is_some() { "by linking another object" } @else { "manual" }
                 }
             }
             div { dt { "Usage" } dd { (count(key.usage.uses, "operation")) ", " (count(key.usage.bytes, "byte")) } }
@@ -311,6 +316,20 @@ fn details(context: &Context, names: &PrincipalNames, key: &Key) -> Markup {
                     }
                 }
             }
+        }
+    }
+}
+
+fn link_details(link: &KeyLink) -> Markup {
+    html! {
+        p { "The private key stays in a signing token, and is not in the cluster's backups. This is the link of the primary version." }
+        dl.facts {
+            div { dt { "Signing token" } dd { (link.token) } }
+            div { dt { "Object" } dd { (link.object) } }
+            div { dt { "Object id" } dd { code { (link.object_id) } } }
+            div { dt { "Public key hash" } dd { code { (link.public_key_hash) } } }
+            div { dt { "Device" } dd { (link.device_model) ", serial number " (link.device_serial) } }
+            div { dt { "The device's claims (not verified)" } dd { (link.device_claims) } }
         }
     }
 }

@@ -101,6 +101,7 @@ pub(super) fn buttons(context: &Context, key: &Key) -> Markup {
         context.may_on_key(action.right)
             && action.states.contains(&key.state)
             && !(action.right == Right::ScheduleKeyDestruction && key.deletion_protection)
+            && !(action.right == Right::RotateKey && key.link.is_some())
             && !(action.right == Right::CompromiseKey && key.compromised.is_some())
     };
     html! { @for action in ACTIONS.iter().filter(applies) { (dialog(context, key, action)) } }
@@ -109,7 +110,11 @@ pub(super) fn buttons(context: &Context, key: &Key) -> Markup {
 fn fields(context: &Context, key: &Key, action: &KeyAction) -> Markup {
     html! {
         (hidden("action", action.route))
-        p { (action.effect) }
+        @if action.right == Right::ScheduleKeyDestruction && key.link.is_some() {
+            p { "The key stops working now. After the waiting period it is unlinked. Its private key stays in the signing token." }
+        } @else {
+            p { (action.effect) }
+        }
         @if let Some(at) = key.usage.last_used_at.filter(|_| action.is_destructive || action.right == Right::DisableKey) {
             p { "It was last used " (time(context, at)) "." }
         }

@@ -228,6 +228,7 @@ mod tests {
         for (error, expected) in [
             (Error::RateLimited("orders".into()), Some("60")),
             (Error::ShuttingDown, Some("1")),
+            (Error::SigningTokenUnavailable("release".into()), Some("1")),
             (Error::Forbidden, None),
         ] {
             let response = Problem::from(error).into_response();

@@ -231,7 +231,12 @@ pub(super) async fn list_key_stores(call: &Call<'_>) -> HandlerResult {
 }
 
 pub(super) fn origin_name(key: &model::Key) -> &'static str {
-    ORIGINS[usize::from(key.traits.is_imported())].0
+    match key.traits.origin {
+        Origin::Generated => "AWS_KMS",
+        Origin::External => "EXTERNAL",
+        // This is AWS's origin for a key whose material the service never has.
+        Origin::Linked => "EXTERNAL_KEY_STORE",
+    }
 }
 
 fn metadata(call: &Call<'_>, details: &KeyDetails) -> Reply {

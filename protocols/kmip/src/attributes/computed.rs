@@ -15,6 +15,8 @@ use crate::{algorithms, key_block};
 const LEASE_SECONDS: u32 = 3_600;
 /// The Protection Storage Mask of keys that are stored wrapped, outside the HSM.
 const SOFTWARE_STORAGE: i32 = 1;
+/// The Protection Storage Mask of linked keys, which stay in a signing token.
+const HARDWARE_STORAGE: i32 = 2;
 
 /// The KMIP state of a key.
 pub(crate) fn state_of(key: &Key) -> u32 {
@@ -64,7 +66,8 @@ pub(crate) fn properties_of(KeyObject { key, stored, .. }: &KeyObject) -> KmipPr
                 is_unextractable: key.traits.export == Export::None,
                 ..Restrictions::default()
             },
-            was_created_sensitive: is_sensitive,
+            // The cluster cannot vouch for the past of a linked key.
+            was_created_sensitive: is_sensitive && !key.traits.is_linked(),
         }
     })
 }
@@ -81,7 +84,9 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
         properties_of(object);
     let KmipDescription { object_type, subtype, algorithm, bits, .. } = description;
     let compromise = key.lifecycle.phase.compromise();
-    let is_generated = !key.traits.is_imported();
+    let is_linked = key.traits.is_linked();
+    let is_generated = !key.traits.is_imported() && !is_linked;
+    let storage = if is_linked { HARDWARE_STORAGE } else { SOFTWARE_STORAGE };
     let has_stored = |tag: Tag| {
         object.stored.attributes.iter().any(|attribute| Some(&attribute.name[..]) == name_of(tag))
     };
@@ -111,15 +116,16 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
         tag::SHORT_UNIQUE_IDENTIFIER.bytes(&key.id.0),
         tag::OBJECT_TYPE.enumeration(object_type),
         tag::LEASE_TIME.with(Value::Interval(LEASE_SECONDS)),
-        tag::PROTECTION_STORAGE_MASK.integer(SOFTWARE_STORAGE),
+        tag::PROTECTION_STORAGE_MASK.integer(storage),
         tag::STATE.enumeration(state_of(key)),
         tag::CRYPTOGRAPHIC_USAGE_MASK.integer(usage_mask.0.cast_signed()),
         tag::FRESH.boolean(usage.last.is_none()),
         tag::SENSITIVE.boolean(restrictions.is_sensitive),
         tag::ALWAYS_SENSITIVE.boolean(was_created_sensitive),
         tag::EXTRACTABLE.boolean(!restrictions.is_unextractable),
-        tag::NEVER_EXTRACTABLE
-            .boolean(restrictions.is_unextractable && key.traits.export == Export::None),
+        tag::NEVER_EXTRACTABLE.boolean(
+            restrictions.is_unextractable && key.traits.export == Export::None && !is_linked,
+        ),
     ];
     items.extend(algorithm.map(|number| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(number)));
     items.extend(bits.map(|bits| tag::CRYPTOGRAPHIC_LENGTH.integer(bits)));
