@@ -62,6 +62,25 @@ pub struct Report {
     pub scheduled_for_destruction: Vec<KeyDestruction>,
     pub destroyed: Vec<KeyDestruction>,
     pub keys: Vec<ReportKey>,
+    /// The linked versions that are not destroyed. No backup contains their private keys.
+    pub links: Vec<ReportLink>,
+}
+
+/// A key version whose private key is in a signing token.
+#[derive(Debug, Serialize)]
+pub struct ReportLink {
+    pub namespace: String,
+    pub key: String,
+    pub key_id: String,
+    pub version: u32,
+    pub token: String,
+    pub object: String,
+    pub object_id: String,
+    pub public_key_hash: String,
+    pub device_serial: String,
+    pub device_model: String,
+    /// What the device reported about the key when it was linked. The cluster cannot verify it.
+    pub device_claims: BTreeMap<&'static str, bool>,
 }
 
 /// Who could use or export keys during the report's period.
@@ -127,7 +146,8 @@ words! {
         OnSchedule = "on_schedule",
         Overdue = "overdue",
         NoPeriod = "no_period",
-        /// The key is not enabled, is a public key alone, or is a KMIP object, which its client replaces.
+        /// The key is not enabled, is linked, is a public key alone, or is a KMIP object, which its
+        /// client replaces.
         NotApplicable = "not_applicable",
     }
 }
@@ -161,6 +181,8 @@ pub struct KeyDestruction {
     pub at: Time,
     /// Whether this follows from an expiry date that has not been reached yet.
     pub by_expiry: bool,
+    /// Whether the key is linked, so that its private key remains in the signing token.
+    pub unlinked_only: bool,
 }
 
 /// The HSMs and backups, as the leader reports them.

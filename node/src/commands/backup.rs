@@ -11,7 +11,7 @@ use cli::{CliError, GlobalOptions, facts};
 use serde::Serialize;
 
 use super::backup_source::{Coverage, load};
-use super::key_counts::KeyCounts;
+use super::key_counts::{KeyCounts, describe_linked};
 use super::kits::{CoveringKit, covering_kits};
 use crate::logging::print_stderr;
 
@@ -56,7 +56,9 @@ pub(crate) fn verify(options: &Verify, global: &GlobalOptions) -> ExitCode {
                 ("namespaces with keys", verified.census.keys_by_namespace.len().to_string()),
                 ("recovery kits", describe_kits(&verified.recovery_kits)),
             ];
-            facts(contents.into_iter().chain(verified.coverage.facts()))
+            let linked =
+                describe_linked(&verified.census.linked_keys).map(|text| ("linked keys", text));
+            facts(contents.into_iter().chain(linked).chain(verified.coverage.facts()))
         })
     });
     match printed {

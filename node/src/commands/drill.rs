@@ -26,6 +26,7 @@ use self::staleness::{LiveBackup, Staleness};
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
 use super::backup_source::{Coverage, load};
+use super::key_counts::describe_linked;
 use super::kits::check_kit;
 use crate::logging::print_stderr;
 
@@ -217,7 +218,7 @@ impl DrillReport {
     }
 
     fn facts(&self) -> Vec<(&'static str, String)> {
-        let UnwrapResults { keys, versions, internal_versions, failed_versions, failed } =
+        let UnwrapResults { keys, versions, internal_versions, failed_versions, failed, .. } =
             &self.results;
         let backup = if self.is_backup_identified() {
             format!("of {} up to {}", self.cluster_id, self.index)
@@ -237,6 +238,8 @@ impl DrillReport {
                 ("unwrapped", (versions - failed_versions).to_string()),
             ]);
         }
+        let linked = describe_linked(&self.results.linked_keys);
+        facts.extend(linked.map(|text| ("linked keys, not tested", text)));
         facts.extend(failed.iter().map(|version| ("cannot unwrap", version.to_string())));
         facts
     }

@@ -6,6 +6,7 @@ use model::{
 };
 
 use super::backup_source::Coverage;
+use super::key_counts::{describe_linked, linked_keys};
 
 /// Returns one line for each warning. `records` is the old cluster's state.
 pub(super) fn warnings(
@@ -39,6 +40,12 @@ pub(super) fn warnings(
          below 7, those days count even if the server is not running, and `doctor` does not list them"
             .to_owned()
     });
+    if let Some(linked) = describe_linked(&linked_keys(records)?) {
+        all.push(format!(
+            "linked keys: {linked}. They sign only if a node has the `[signing_tokens]` section, and \
+             the token still has the same key"
+        ));
+    }
     if view::backup_before_use(records)? {
         all.push(
             "`backup_before_use` stays on: new keys and rotations are unusable until this cluster has \

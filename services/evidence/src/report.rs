@@ -8,6 +8,7 @@ mod collect;
 mod erasure;
 mod html;
 mod keys;
+mod links;
 mod output;
 pub(crate) mod page;
 mod records;

@@ -1,5 +1,6 @@
 //! Unwraps every key version of a state, in batches, and discards the keys.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use wrapping::KeyBinding;
 
 use super::check_stop;
+use crate::commands::key_counts::linked_keys;
 use crate::commands::shared::text;
 use crate::logging::print_stderr;
 
@@ -25,13 +27,19 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct UnwrapResults {
     /// The users' keys, as `backup verify` counts them.
     pub(super) keys: u64,
-    /// The versions that have key material, whatever their state.
+    /// The versions that have key material, whatever their state, and the damaged links.
     pub(super) versions: u64,
     /// How many of `versions` belong to the cluster itself, such as the key of its CA.
     pub(super) internal_versions: u64,
     pub(super) failed_versions: u64,
     /// The first failures. Any further ones are printed to stderr, so that memory stays bounded.
     pub(super) failed: Vec<VersionName>,
+    /// The keys among `keys` whose private keys a restore does not recover.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) linked_keys: BTreeSet<String>,
+    /// The intact links, which are not among `versions` because they have no private key.
+    #[serde(skip)]
+    intact_links: u64,
 }
 
 #[derive(Serialize)]
@@ -45,6 +53,7 @@ struct WrappedVersion {
     name: VersionName,
     binding: KeyBinding,
     material: WrappedMaterial,
+    is_linked: bool,
 }
 
 /// Unwraps every version in `slot`. Blocks, and fails only if the records cannot be read.
@@ -69,7 +78,10 @@ pub(super) fn unwrap_all(
         lineage,
         total,
         batch: Vec::new(),
-        results: UnwrapResults::default(),
+        results: UnwrapResults {
+            linked_keys: linked_keys(records).map_err(text)?,
+            ..UnwrapResults::default()
+        },
         reported_at: Instant::now(),
     };
     let mut keys = view::all_keys(records, None, BATCH_SIZE).map_err(text)?;
@@ -82,7 +94,7 @@ pub(super) fn unwrap_all(
         keys = view::all_keys(records, keys.last(), BATCH_SIZE).map_err(text)?;
     }
     scan.unwrap_batch();
-    let found = scan.results.versions;
+    let found = scan.results.checked();
     if found < total {
         return Err(format!("the backup should have {total} key versions, but has only {found}"));
     }
@@ -116,7 +128,8 @@ impl Scan<'_> {
                     version: record.version.0,
                 };
                 let binding = KeyBinding::for_version(self.lineage, key, record.version);
-                self.batch.push(WrappedVersion { name, binding, material });
+                let is_linked = key.traits.is_linked();
+                self.batch.push(WrappedVersion { name, binding, material, is_linked });
                 if self.batch.len() == BATCH_SIZE {
                     self.unwrap_batch();
                 }
@@ -131,26 +144,38 @@ impl Scan<'_> {
         let slot = self.slot;
         let calls = self.batch.drain(..).map(|version| async move {
             let unwrapped = wrapping::unwrap(slot, &version.binding, &version.material).await;
-            unwrapped.is_err().then_some(version.name)
+            (version.is_linked, unwrapped.is_err().then_some(version.name))
         });
-        for failure in Handle::current().block_on(join_all(calls)) {
-            self.results.versions += 1;
-            let Some(name) = failure else { continue };
-            self.results.failed_versions += 1;
-            if self.results.failed.len() < LISTED_FAILURES_MAX {
-                self.results.failed.push(name);
-            } else {
-                print_stderr(format_args!("cannot unwrap {name}"));
-            }
+        for (is_linked, failure) in Handle::current().block_on(join_all(calls)) {
+            self.results.add(is_linked, failure);
         }
         if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
             self.reported_at = Instant::now();
-            print_stderr(format_args!("      {} of {}", self.results.versions, self.total));
+            print_stderr(format_args!("      {} of {}", self.results.checked(), self.total));
         }
     }
 }
 
 impl UnwrapResults {
+    fn add(&mut self, is_linked: bool, failure: Option<VersionName>) {
+        if is_linked && failure.is_none() {
+            self.intact_links += 1;
+            return;
+        }
+        self.versions += 1;
+        let Some(name) = failure else { return };
+        self.failed_versions += 1;
+        if self.failed.len() < LISTED_FAILURES_MAX {
+            self.failed.push(name);
+        } else {
+            print_stderr(format_args!("cannot unwrap {name}"));
+        }
+    }
+
+    fn checked(&self) -> u64 {
+        self.versions + self.intact_links
+    }
+
     pub(super) fn failure(&self) -> Option<String> {
         (self.failed_versions > 0).then(|| {
             format!(
@@ -166,4 +191,16 @@ impl fmt::Display for VersionName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{} version {}", self.namespace, self.key, self.version)
     }
+}
+
+#[test]
+fn a_link_is_checked_but_never_counts_as_a_recovered_key() {
+    let mut results = UnwrapResults::default();
+    results.add(false, None);
+    results.add(true, None);
+    assert_eq!((results.versions, results.checked(), results.failure()), (1, 2, None));
+    let name = VersionName { namespace: "a".into(), key: "b".into(), version: 1 };
+    results.add(true, Some(name));
+    assert_eq!(results.versions - results.failed_versions, 1);
+    assert!(results.failure().is_some());
 }

@@ -66,6 +66,7 @@ impl<'a> UsageScan<'a> {
         let mut actions = HashMap::new();
         for action in Action::ALL.iter().filter(|action| action.audit_name() == action.as_str()) {
             let used = action.used_right().into_iter().chain(second_right(*action));
+            let used = used.chain(link_right(*action));
             let used: Vec<_> = used.filter(|right| rights.contains(right)).collect();
             actions.extend((!used.is_empty()).then_some((action.as_str(), used)));
         }
@@ -178,6 +179,9 @@ impl<'a> UsageScan<'a> {
             .copied()
             .filter(|right| leaf.stamp.outcome != Outcome::Noted || right.reads())
             .filter(|right| has_several_keys || !needs_second_key(leaf.action, *right))
+            .filter(|right| {
+                !needs_link(leaf.action, *right) || leaf.detail("public_key_hash").is_some()
+            })
             .collect();
         // The record of a re-encryption or a wrapped export does not say which key had which role.
         // That of an intermediate CA has the parent's key last.
@@ -345,6 +349,21 @@ fn second_right(action: Action) -> Option<Right> {
         (Action::RollOverCa, Right::StoreCertificate),
     ];
     all.into_iter().find(|(listed, _)| *listed == action).map(|(_, right)| right)
+}
+
+/// The further permission that an action needs if it links a private key.
+fn link_right(action: Action) -> Option<Right> {
+    let all = [
+        (Action::LinkKey, Right::CreateKey),
+        (Action::CreateCa, Right::ImportKey),
+        (Action::RollOverCa, Right::ImportKey),
+    ];
+    all.into_iter().find(|(listed, _)| *listed == action).map(|(_, right)| right)
+}
+
+/// Whether a record of `action` shows a use of `right` only if it links a private key.
+fn needs_link(action: &str, right: Right) -> bool {
+    right == Right::ImportKey && action.parse().ok().and_then(link_right) == Some(right)
 }
 
 /// Whether a record of `action` shows a use of `right` only if it has two keys. A re-encryption can

@@ -11,7 +11,7 @@ use values::report::{
 };
 use values::{AuditEntry, Time};
 
-use super::{ReportOutput, ReportWriter, access, keys, records};
+use super::{ReportOutput, ReportWriter, access, keys, links, records};
 use crate::service::EvidenceService;
 
 const REPORT_VERSION: u32 = 1;
@@ -88,6 +88,7 @@ impl ReportWriter {
             scheduled_for_destruction,
             destroyed,
             keys,
+            links: service.read(|view| links::current(view))?,
         };
         report.names = names(service, &report)?;
         Ok(report)

@@ -15,10 +15,11 @@ use model_types::{KeyId, KeyName, MemberRole, Namespace, Revision, State};
 use pipeline::Error;
 use serde::Serialize;
 use values::Time;
+use values::report::ReportLink;
 
 use self::backups::{KeyLifetime, KnownBackup};
 use self::records::KeyRecords;
-use super::{PAGE_SIZE, ReportHashes, ReportOutput, ReportWriter, UnprovenReport, read_all};
+use super::{PAGE_SIZE, ReportHashes, ReportOutput, ReportWriter, UnprovenReport, links, read_all};
 
 const CERTIFICATE_VERSION: u32 = 1;
 
@@ -31,6 +32,11 @@ struct Certificate {
     cluster: String,
     summary: Vec<String>,
     key: DestroyedKey,
+    /// Whether the key was linked. The cluster has then erased no private key, and `nodes` and
+    /// `backups` concern only the links.
+    unlinked_only: bool,
+    /// Where the private keys of a linked key remain.
+    links: Vec<ReportLink>,
     /// `None` if the request was made after the backup from which the cluster was restored, or
     /// before keys had a history.
     request: Option<DestructionRequest>,
@@ -201,6 +207,8 @@ impl ReportWriter {
                     .iter()
                     .any(|succession| succession.index + 1 == destroyed),
             },
+            unlinked_only: key.traits.is_linked(),
+            links: service.read(|view| links::of_key(view, key))?,
             request: scheduling.map(|scheduling| DestructionRequest::new(&scheduling, &records)),
             nodes_clean: nodes.iter().all(|node| node.state == NodeState::Clean),
             nodes,
@@ -218,7 +226,7 @@ impl ReportWriter {
                     .iter()
                     .all(|succession| !(created..destroyed).contains(&succession.index))
             }),
-            limits: html::LIMITS,
+            limits: if key.traits.is_linked() { html::LINK_LIMITS } else { html::LIMITS },
             names: BTreeMap::new(),
             records,
         };

@@ -13,6 +13,7 @@ use values::report::{KeyDestruction, Report, ReportKey};
 use values::{Drill, Time};
 
 use self::events::events;
+use super::links;
 use super::page::{document, list, name, optional_time, table, time, words};
 
 /// A section's id, its title, and the function that renders it.
@@ -74,7 +75,7 @@ fn destruction(report: &Report) -> Markup {
         table!(title, rows, |key|
             "Key" => { span.long { (key.namespace) "/" (key.name) } small { (key.id) } }
             "Version" => { @if let Some(version) = key.version { (version) } @else { "all" } }
-            "Time of destruction" => { (time(key.at)) @if key.by_expiry { ", when it expires" } }
+            "Time of destruction" => { (time(key.at)) @if key.by_expiry { ", when it expires" } @if key.unlinked_only { ". Only the link: the private key remains in its signing token." } }
         )
     };
     html! {
@@ -103,6 +104,9 @@ fn backups(report: &Report) -> Markup {
             dt { "Recovery kits" } dd { (list(&report.cluster.recovery_kits)) }
             dt { "Last restore drill" } dd { @if let Some(last) = &report.cluster.last_drill { (drill(last)) } @else { "none" } }
         }
+        @if !report.links.is_empty() {
+            p { b { "No backup contains the private keys of linked keys" } ", and no drill tests them. The section " a href="#hsms" { "HSMs" } " lists them." }
+        }
         (events(report, "Backups downloaded in the period", &report.records.backups))
     }
 }
@@ -117,7 +121,7 @@ fn drill(Drill { recorded_at, passed, result }: &Drill) -> Markup {
     }
 }
 
-fn hsms(Report { cluster, .. }: &Report) -> Markup {
+fn hsms(Report { cluster, links: linked, .. }: &Report) -> Markup {
     let protection = |level: Option<_>| level.map_or("not known", values::KekProtection::as_str);
     html! {
         dl {
@@ -133,6 +137,7 @@ fn hsms(Report { cluster, .. }: &Report) -> Markup {
             "Protection" => { (protection(hsm.protection)) }
             "Profile" => { (hsm.profile.as_deref().unwrap_or("-")) }
         ))
+        (links::render("Linked key versions, whose private keys are in no backup", linked))
     }
 }
 

@@ -135,5 +135,6 @@ fn destruction(key: &Key, version: Option<Version>, at: Time) -> KeyDestruction 
         version: version.map(|it| it.0),
         at: values::Time(at.0),
         by_expiry: false,
+        unlinked_only: key.traits.is_linked(),
     }
 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use model_types::{Origin, State, action_label};
 
 use super::{Certificate, NodeState};
+use crate::report::links;
 use crate::report::page::{document, list, name, optional_time, principal, table, time, words};
 
 pub(super) const LIMITS: &[&str] = &[
@@ -27,8 +28,56 @@ pub(super) const LIMITS: &[&str] = &[
      key still has it.",
 ];
 
+pub(super) const LINK_LIMITS: &[&str] = &[
+    "This certificate does not show that a private key was erased. The cluster cannot destroy it, \
+     and does not learn when the device's own tools do.",
+    "Anyone with the token's PIN can still sign with the key, without an audit record.",
+    "Requesters and approvers are principals. The evidence report shows whether one person could \
+     act as several.",
+    "The cluster does not learn when a backup is copied or deleted.",
+    "Unlinking a CA's key ends no certificate that it has signed. Its intermediate CAs, including \
+     external ones, can still issue.",
+];
+
 /// Returns the findings as sentences, most important first.
 pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
+    let mut sentences = if certificate.unlinked_only {
+        link_summary(certificate)
+    } else {
+        erasure_summary(certificate)
+    };
+    if !certificate.key.namesakes.is_empty() {
+        sentences.push(format!(
+            "Earlier keys of this name need their own certificates: {}.",
+            list(&certificate.key.namesakes)
+        ));
+    }
+    sentences
+}
+
+fn link_summary(Certificate { key, links, backups, .. }: &Certificate) -> Vec<String> {
+    let mut sentences = vec![format!(
+        "The key {}/{} was only unlinked, at {}. No private key was erased.",
+        key.namespace,
+        key.former_name.as_ref().unwrap_or(&key.name),
+        key.destroyed_at
+    )];
+    for link in links {
+        sentences.push(format!(
+            "The private key of version {} remains in the signing token {} (serial number {}), as \
+             the object {:?}, until you destroy it with the device's own tools.",
+            link.version, link.token, link.device_serial, link.object
+        ));
+    }
+    sentences.push(format!(
+        "No node or backup has had the private key through this link. Known backups that may still \
+         contain the link: {}. Restore them only with a current tombstone list.",
+        backups.len()
+    ));
+    sentences
+}
+
+fn erasure_summary(certificate: &Certificate) -> Vec<String> {
     let Certificate { key, nodes, backups, exports, .. } = certificate;
     let key_name = key.former_name.as_ref().unwrap_or(&key.name);
     let mut sentences = vec![format!(
@@ -98,12 +147,6 @@ pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
             "The audit log does not cover the key's whole life, so exports may be missing.".into(),
         );
     }
-    if !key.namesakes.is_empty() {
-        sentences.push(format!(
-            "Earlier keys of this name need their own certificates: {}.",
-            list(&key.namesakes)
-        ));
-    }
     sentences
 }
 
@@ -112,6 +155,9 @@ pub(super) fn render(certificate: &Certificate) -> String {
     let mut quoted: Vec<_> = records.all().collect();
     quoted.sort_by_key(|entry| entry.leaf);
     quoted.dedup_by_key(|entry| entry.leaf);
+    let is_link = certificate.unlinked_only;
+    let backups_title =
+        format!("Known backups that still contain the {}", if is_link { "link" } else { "key" });
     let body = html! {
         ul { @for sentence in &certificate.summary { li { (sentence) } } }
         p.note {
@@ -126,14 +172,16 @@ pub(super) fn render(certificate: &Certificate) -> String {
             dt { "Versions" } dd { (key.versions) }
             dt { "Created" } dd { (time(key.created_at)) }
             (request(certificate))
-            dt { "Destroyed" } dd {
+            dt { @if is_link { "Unlinked" } @else { "Destroyed" } } dd {
                 (time(key.destroyed_at))
                 @if key.destroyed_by_restore {
                     ". A restore repeated the destruction from the operators' tombstone list. If that list had no times, this is the time of the restore."
                 }
             }
         }
+        (links::render("Private keys that remain in their signing tokens", &certificate.links))
         "\n" h2 { "Copies" }
+        @if is_link { p { "These tables concern only the link and its public key, not the private key." } }
         (table!("Nodes", &certificate.nodes, |node|
             "Node" => { (node.name) " (id " (node.id) ")" }
             "Role" => { (node.role) @if node.removed { ", removed" } }
@@ -144,7 +192,7 @@ pub(super) fn render(certificate: &Certificate) -> String {
             } }
             "Finished" => { (optional_time(node.finished_at)) }
         ))
-        (table!("Known backups that still contain the key", &certificate.backups, |backup|
+        (table!(&backups_title, &certificate.backups, |backup|
             "File" => { (backup.file.as_deref().unwrap_or("not known")) small { (backup.id) } }
             "Kind" => { (words(backup.kind)) }
             "Made" => { @if let Some(at) = backup.restored_at { "before " (time(at)) } @else { (optional_time(backup.made_at)) } }
@@ -182,6 +230,63 @@ fn request(Certificate { request, names, .. }: &Certificate) -> Markup {
                 None => { "Not known: the audit log no longer has the request." }
                 Some([]) => { "No approval was required." }
                 Some(approvers) => { @for approver in approvers { div { (principal(names, approver)) } } }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use values::Time;
+
+    use super::super::{DestroyedKey, KeyRecords};
+    use super::*;
+
+    #[test]
+    fn the_certificate_of_a_linked_key_claims_no_erasure() {
+        let key = DestroyedKey {
+            id: String::new(),
+            namespace: "default".into(),
+            name: "release".into(),
+            former_name: None,
+            namesakes: Vec::new(),
+            algorithm: "rsa-3072".into(),
+            origin: Origin::Linked.to_string(),
+            versions: 1,
+            created_at: Time(1),
+            destroyed_at: Time(2),
+            destroyed_by_restore: false,
+        };
+        let mut certificate = Certificate {
+            version: 1,
+            created_at: Time(3),
+            created_by: String::new(),
+            cluster: String::new(),
+            summary: Vec::new(),
+            key,
+            unlinked_only: true,
+            links: vec![links::example()],
+            request: None,
+            nodes_clean: true,
+            nodes: Vec::new(),
+            earlier_clusters: Vec::new(),
+            backups: Vec::new(),
+            exports: 0,
+            derived_from: Vec::new(),
+            log_covers_key: true,
+            limits: LINK_LIMITS,
+            names: BTreeMap::new(),
+            records: KeyRecords::default(),
+        };
+        certificate.summary = summary(&certificate);
+        for text in [render(&certificate), serde_json::to_string(&certificate).unwrap()] {
+            for part in ["only unlinked", "remains in the signing token vault-room", "SN-7"] {
+                assert!(text.contains(part), "{part}: {text}");
+            }
+            for part in ["was destroyed", "Destroyed", "nodes are clean"] {
+                assert!(!text.contains(part), "{part}: {text}");
             }
         }
     }

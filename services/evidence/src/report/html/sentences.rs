@@ -11,7 +11,8 @@ use crate::report::page::{list, name, words};
 
 /// Identifiers and hashes, which only `report.json` shows.
 const HIDDEN_DETAILS: &str = "approval binding grant hash idempotency_key members number \
-    secret_id session signer_keys standing from_checkpoint from_log_key from_root from_term";
+    object_id public_key_hash secret_id session signer_keys standing from_checkpoint from_log_key \
+    from_root from_term";
 
 /// An action, and what its caller did. Braces name a detail of the record, or one of the values that
 /// [`placeholder`] computes. The first row for which the record has every value is used.
@@ -27,8 +28,13 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("put_policy", "set the policy {policy} of {scope}"),
     ("delete_policy", "deleted the policy {policy} of {scope}"),
     ("issue_certificate", "got a certificate for {names} from the CA {ca}"),
+    ("create_ca", "created the CA {ca} with a key that stays in the signing token {signing_token}"),
     ("create_ca", "created the CA {ca}, signed by the CA {parent}"),
     ("create_ca", "created the CA {ca}"),
+    (
+        "roll_over_ca",
+        "gave the CA {ca} its key version {version}, which stays in the signing token {signing_token}",
+    ),
     ("roll_over_ca", "gave the CA {ca} its key version {version}"),
     ("put_profile", "set the profile {profile} of the CA {ca}"),
     ("delete_profile", "deleted the profile {profile} of the CA {ca}"),
@@ -131,6 +137,7 @@ fn placeholder(report: &Report, record: &AuditEntry, placeholder: &str) -> Optio
         "holder" => name(&report.names, &removed?.holder).to_owned(),
         "removed" => list(removed?.allowed.iter().map(|allowed| action_label(allowed))),
         "cause" => record.reason.clone()?,
+        "signing_token" if is_link(record) => record.details.get("token")?.clone(),
         "lost_at" => report.hsms_lost_at.get(&record.node_in_detail("node")?)?.to_string(),
         detail => detail_value(report, record, detail, record.details.get(detail)?),
     })
@@ -142,6 +149,7 @@ pub(super) fn details(report: &Report, record: &AuditEntry, template: &str) -> M
     let is_shown = |detail: &str| match detail {
         "name" if has("machine") => false,
         "token" if has("administrator") => false,
+        "token" if template.contains("{signing_token}") => false,
         "constrained" => record.details[detail] == "true",
         "node" => !has("name"),
         "roles" => !has("bindings"),
@@ -163,6 +171,11 @@ pub(super) fn details(report: &Report, record: &AuditEntry, template: &str) -> M
     }
 }
 
+/// Whether the record links a private key. Its detail `token` then names a signing token.
+fn is_link(record: &AuditEntry) -> bool {
+    record.details.contains_key("public_key_hash")
+}
+
 /// The audit log replaces sensitive texts by a keyed hash, which tells a reader nothing.
 fn is_keyed_hash(value: &str) -> bool {
     let parts = value.strip_prefix('v').and_then(|rest| rest.split_once(':'));
@@ -173,6 +186,9 @@ fn is_keyed_hash(value: &str) -> bool {
 }
 
 fn detail_label(detail: &str) -> String {
+    if let Some(attribute) = detail.strip_prefix("device_claims.") {
+        return format!("the device claims \"{}\"", words(attribute));
+    }
     words(match detail {
         "ttl" => "valid for",
         "session_ttl" => "sessions last",
@@ -187,6 +203,7 @@ fn detail_label(detail: &str) -> String {
 fn detail_value(report: &Report, record: &AuditEntry, detail: &str, value: &str) -> String {
     let principals = principals_in_detail(detail, value);
     let readable = match detail {
+        "token" if is_link(record) => None,
         _ if !principals.is_empty() => {
             Some(list(principals.iter().map(|id| name(&report.names, id))))
         }
@@ -234,9 +251,17 @@ mod tests {
             ("destroy_version", 0, "destroyed a version of the key a/b"),
             ("delete_key_material", 1, "deleted key material for version 1 of the key a/b"),
             ("set_tags", 0, "set tags for the key a/b"),
+            ("link_key", 0, "linked the key a/b in a signing token"),
+            ("link_version", 2, "linked version 2 of the key a/b in a signing token"),
         ] {
             assert_eq!(past_tense(&with_key(&action_label(action), "a/b", version)), sentence);
         }
+    }
+
+    #[test]
+    fn a_claim_is_attributed_to_the_device() {
+        let label = detail_label("device_claims.never_extractable");
+        assert_eq!(label, "the device claims \"never extractable\"");
     }
 
     #[test]

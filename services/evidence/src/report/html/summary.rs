@@ -48,13 +48,14 @@ pub(super) fn summary(report: &Report) -> Markup {
     }
 }
 
-fn warnings(Report { counts, access, cluster, log, period, .. }: &Report) -> Vec<String> {
+fn warnings(Report { counts, access, cluster, links, log, period, .. }: &Report) -> Vec<String> {
     let finding = |finding| counts.findings.get(&finding).copied().unwrap_or(0);
     let counted = [
         ("Keys whose rotation is overdue", finding(KeyFinding::RotationOverdue)),
         ("Enabled keys without a rotation period", finding(KeyFinding::NoRotation)),
         ("Compromised keys", finding(KeyFinding::Compromised)),
         ("Keys that a lost HSM can unwrap", finding(KeyFinding::Exposed)),
+        ("Linked key versions, whose private keys are in no backup", links.len() as u64),
         ("Holders of all five roles", access.holders_of_all_roles.len() as u64),
         (
             "Approvers whose holder is not known, and who could be a second identity",
