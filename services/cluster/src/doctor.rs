@@ -139,6 +139,8 @@ impl Doctor {
                 ca_expires_at: validity.map(|(_, end)| Time(end.saturating_mul(1000))),
                 expiring,
                 expiring_cas,
+                expiring_crls: authorities::expiring_crls(authz, authz.now())?,
+                linked_versions: view::linked_versions(authz)?.len(),
                 crl_node: authorities::only_crl_node(authz, crl_url)?,
                 unnamed_expiring,
                 pending_erasures,

@@ -92,6 +92,9 @@ telemetry::metrics! {
     CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
     /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
     CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
+    /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
+    /// leader.
+    CRLS_EXPIRING: DynamicVec<Gauge> = "strongroom_crls_expiring";
     /// Requests that need more approvals. Only on the leader.
     APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
     /// The age of the oldest request that needs more approvals, or 0. Only on the leader.

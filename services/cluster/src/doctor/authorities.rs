@@ -1,10 +1,12 @@
-//! Finds the certificate authorities (CAs) that expire soon, or whose CRL depends on one node.
+//! Finds the certificate authorities (CAs) that expire soon, or whose CRL does or depends on one node.
 
-use model::{CaIssuer, MembershipState, Records, StateReadError, view};
-use model_types::{Name, Namespace, Operation, Span, Time};
+use model::{CaIssuer, IssuingKey, KeyState, MembershipState, Records, StateReadError, view};
+use model_types::{Name, Namespace, Operation, Span, StateRule, Time};
 
 /// Leaves time to distribute a new root, or to get a certificate from an external CA.
 const NOTICE: Span = Span::from_hours(90 * 24);
+/// The leader renews a CRL 12 hours before it expires, so this one is two hours overdue.
+const CRL_NOTICE: Span = Span::from_hours(10);
 
 #[derive(Clone, Debug)]
 pub(super) struct ExpiringCa {
@@ -49,6 +51,27 @@ pub(super) fn expiring_cas(
         }
     }
     Ok(expiring)
+}
+
+/// Counts the CRLs that the leader has failed to sign. A disabled key version signs none on purpose.
+pub(super) fn expiring_crls(records: &dyn Records, now: Time) -> Result<usize, StateReadError> {
+    let signs = |state: KeyState| state.kind().rule(Operation::Process) != StateRule::Denied;
+    let mut count = 0;
+    for issuing in view::issuing_keys(records, &[])? {
+        if is_crl_expiring(&issuing, now)
+            && view::key_by_id(records, issuing.key)?.is_some_and(|key| signs(key.state))
+            && view::version(records, issuing.key, issuing.version)?
+                .is_some_and(|stored| signs(stored.state))
+        {
+            count += 1;
+        }
+    }
+    Ok(count)
+}
+
+fn is_crl_expiring(issuing: &IssuingKey, now: Time) -> bool {
+    issuing.needs_lists()
+        && issuing.list.as_ref().is_some_and(|list| list.next_update <= now.plus(CRL_NOTICE))
 }
 
 /// Returns the name of the only member that `url` leads to, if there is a CA and another member.
@@ -96,4 +119,30 @@ fn a_url_names_one_node_by_its_address_or_its_host() {
         assert_eq!(only_match(url, &nodes), expected, "{url}");
     }
     assert_eq!(only_match("https://a.example:8443", &nodes[..1]), None);
+}
+
+#[test]
+fn a_crl_is_expiring_two_hours_after_its_renewal_was_due() {
+    let hour = |hours: u64| Time(hours * 60 * 60 * 1000);
+    let list = model::SignedList {
+        number: 1,
+        this_update: hour(100),
+        next_update: hour(124),
+        through: 0,
+        digest: [0; 32],
+        signature: Vec::new(),
+    };
+    let mut issuing = IssuingKey {
+        key: model_types::KeyId([1; 16]),
+        version: model_types::Version::FIRST,
+        csr: String::new(),
+        not_after: Some(hour(1000)),
+        revocations: 0,
+        list: Some(list),
+    };
+    for (now, expected) in [(112, false), (113, false), (114, true), (200, true)] {
+        assert_eq!(is_crl_expiring(&issuing, hour(now)), expected, "{now}");
+    }
+    issuing.not_after = Some(hour(99));
+    assert!(!is_crl_expiring(&issuing, hour(200)), "an expired CA has signed its last list");
 }

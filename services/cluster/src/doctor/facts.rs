@@ -52,6 +52,10 @@ pub(super) struct Facts {
     pub(super) ca_expires_at: Option<Time>,
     /// A CA is `None` if the caller may not list it.
     pub(super) expiring_cas: Vec<Option<super::authorities::ExpiringCa>>,
+    /// The number of CRLs that expire soon, because the leader cannot sign new ones.
+    pub(super) expiring_crls: usize,
+    /// The number of linked versions that are not destroyed.
+    pub(super) linked_versions: usize,
     /// The one node that the CRL's URL in new certificates leads to.
     pub(super) crl_node: Option<String>,
     pub(super) expiring: Vec<ExpiringGroup>,

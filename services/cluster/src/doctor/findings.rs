@@ -31,6 +31,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         backups::backup_failure,
         backups::lag,
         backups::blocked_material,
+        backups::linked_keys,
         drill,
         bootstrap_token,
         suspended_credentials,
@@ -43,6 +44,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         operator_threshold,
         audit_sink,
         authority,
+        expiring_crls,
         crl_url,
     ];
     let mut all: Vec<_> = facts.members.iter().flat_map(member).collect();
@@ -294,6 +296,15 @@ fn authority(facts: &Facts) -> Option<Finding> {
         time(end)
     );
     Some(warning("expiring_certificate", &message, "strongroom cluster rotate-ca"))
+}
+
+fn expiring_crls(facts: &Facts) -> Option<Finding> {
+    let message = format!(
+        "The leader cannot renew {} with less than ten hours left. Repair the signing token or the \
+         HSM. The leader's log has the key and the cause.",
+        counted(facts.expiring_crls, "revocation list")
+    );
+    (facts.expiring_crls > 0).then(|| serious("expiring_crl", &message, STATUS))
 }
 
 fn crl_url(facts: &Facts) -> Option<Finding> {

@@ -11,7 +11,8 @@ use pipeline::Error;
 use super::Doctor;
 use crate::kek::kit_summaries;
 use crate::metrics::{
-    APPROVALS_OLDEST, APPROVALS_WAITING, CAS_EXPIRING, CREDENTIALS_EXPIRING, RECOVERY_KITS,
+    APPROVALS_OLDEST, APPROVALS_WAITING, CAS_EXPIRING, CREDENTIALS_EXPIRING, CRLS_EXPIRING,
+    RECOVERY_KITS,
 };
 
 const PUBLISH_INTERVAL: LongWait = LongWait::from_secs(5);
@@ -24,6 +25,7 @@ impl Doctor {
                 for gauge in [
                     &RECOVERY_KITS,
                     &CAS_EXPIRING,
+                    &CRLS_EXPIRING,
                     &CREDENTIALS_EXPIRING,
                     &APPROVALS_WAITING,
                     &APPROVALS_OLDEST,
@@ -62,6 +64,7 @@ impl Doctor {
         CAS_EXPIRING
             .of(&[])
             .set(local.read(|view| super::authorities::expiring_cas(view, now))?.len());
+        CRLS_EXPIRING.of(&[]).set(local.read(|view| super::authorities::expiring_crls(view, now))?);
         let expiring = self.expiries.list().await?;
         CREDENTIALS_EXPIRING.of(&[]).set(expiring.iter().map(|group| group.count).sum::<usize>());
         Ok(())

@@ -109,6 +109,16 @@ pub(super) fn blocked_material(facts: &Facts) -> Option<Finding> {
     facts.backup_before_use.then(|| serious("new_keys_blocked", &message, STATUS))
 }
 
+pub(super) fn linked_keys(facts: &Facts) -> Option<Finding> {
+    let message = format!(
+        "No backup contains the private key of {}. Back up the signing tokens with their own tools. \
+         The evidence report lists the keys.",
+        counted(facts.linked_versions, "linked key version")
+    );
+    let fix = "strongroom report --out report";
+    (facts.linked_versions > 0).then(|| warning("linked_keys", &message, fix))
+}
+
 pub(super) fn foreign(facts: &Facts, found: &ForeignBackups) -> Finding {
     let ForeignBackups { node, count, names } = found;
     let examples = if names.is_empty() {
