@@ -334,6 +334,21 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomCaExpires",alertstate="firing",job="late",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomApprovalsWaiting",alertstate="firing",job="late",severity="warning"}', value: 1}
 
+  - name: a signing token reconnects, and later fails for good
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_signing_token_healthy{job="kms",instance="n1",token="release"}', values: "1+0x10 0 1+0x20 0+0x30"}
+      - {series: 'strongroom_linked_wrong_signatures_total{job="kms",instance="n1"}', values: "0+0x31 1+0x30"}
+      - {series: 'strongroom_crls_expiring{job="kms",instance="n1"}', values: "0+0x10 1 0+0x30 1+0x20"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 12m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 60m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomCrlExpires",alertstate="firing",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomSigningTokenUnhealthy",alertstate="firing",instance="n1",job="kms",severity="warning",token="release"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomWrongSignatures",alertstate="firing",instance="n1",job="kms",severity="critical"}', value: 1}
+
   - name: another site makes the backups, and then stops
     interval: 1m
     input_series:

@@ -18,6 +18,12 @@ RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 SCHEDULE: Values = {"interval": "6h", "recipients": [RECIPIENT]}
 BUCKET: Values = {"bucket": "kms-backups", "region": "eu-west-1", "secretName": "s3"}
 LIBRARY = {"name": "library", "mountPath": "/opt/hsm"}
+SIGNING_TOKEN: Values = {
+    "module": "/opt/hsm/libpkcs11.so",
+    "tokenLabel": "release",
+    "pinSecret": {"name": "release-pin"},
+    "namespaces": ["default"],
+}
 
 
 # Makes the token of a pod in its volume, once.
@@ -219,6 +225,24 @@ INSTALLATIONS: dict[str, Installation] = {
             "hsm": {"kind": "pkcs11", "module": "/opt/nfast/libcknfast.so", "protectedAuthentication": True},
             "extraVolumes": [{"name": "nfast", "hostPath": {"path": "/opt/nfast", "type": "Directory"}}],
             "extraVolumeMounts": [{"name": "nfast", "mountPath": "/opt/nfast"}],
+        }
+    ),
+    "two signing tokens": Installation(
+        {
+            "signingTokens": {
+                "release": SIGNING_TOKEN,
+                "root-ca": SIGNING_TOKEN
+                | {
+                    "serial": "0042",
+                    "pinSecret": {"name": "pins", "key": "root"},
+                    "objects": ["root 2020"],
+                    "sessions": 8,
+                    "deadline": "10s",
+                    "environment": {"HSM_CONF": "/opt/hsm/{pod}.conf"},
+                },
+            },
+            "extraVolumes": [{"name": "library", "emptyDir": {}}],
+            "extraVolumeMounts": [LIBRARY],
         }
     ),
     "IPv4 and IPv6": Installation({"service": {"ipFamilyPolicy": "PreferDualStack"}}),
@@ -567,6 +591,9 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "an arbiter with an HSM": (ARBITER | {"hsm": {"kind": "pkcs11", "module": "/a"}}, "hsm must not"),
     "an arbiter with a certificate": (ARBITER | {"tls": {"secretName": "a"}}, "tls must not"),
     "an arbiter that serves KMIP": (ARBITER | {"kmip": {"enabled": True}}, "kmip must not"),
+    "an arbiter that signs": (ARBITER | {"signingTokens": {"a": SIGNING_TOKEN}}, "signingTokens must not"),
+    "a signing token for no namespace": ({"signingTokens": {"a": SIGNING_TOKEN | {"namespaces": []}}}, "namespaces"),
+    "a signing token's PIN in the values": ({"signingTokens": {"a": SIGNING_TOKEN | {"pin": "1234"}}}, "pin"),
     "a seal without a kind": (sealed(AWS_SEAL, kind=None), "kind"),
     "a seal without credentials": (sealed(VAULT_SEAL, role=None), "one source"),
     "a seal with keys and a role": (sealed(AWS_SEAL, secretName="seal"), "one source"),

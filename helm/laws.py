@@ -288,6 +288,7 @@ def keys(objects: list[Object]) -> set[str]:
     sections = [part for file, text in files if file.endswith(".toml") for part in tomllib.loads(text).items()]
     values = [(f"{section}.{key}", value) for section, settings in sections for key, value in settings.items()]
     sections += [(name, table) for name, table in values if isinstance(table, dict)]
+    sections = [(re.sub(r"^signing_tokens\..*", "signing_tokens.NAME", name), table) for name, table in sections]
     return {f"{section}.{key}" for section, settings in sections for key in settings}
 
 

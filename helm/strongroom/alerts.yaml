@@ -248,6 +248,33 @@ groups:
           description: "`strongroom doctor` names them. Give each a new key with `strongroom ca rollover`."
           manual: docs/using/certificates.md#a-new-key
 
+      # A list lasts 24 hours and is renewed after 12. The metric counts it from 14 hours on.
+      - alert: StrongroomCrlExpires
+        expr: max by (namespace, job) (strongroom_crls_expiring) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} revocation lists cannot be renewed, and expire within ten hours."
+          description: Repair the CA's signing token or the HSM. The leader's log has the key and the cause.
+          manual: docs/using/linked-keys.md#failures
+
+      - alert: StrongroomSigningTokenUnhealthy
+        expr: strongroom_signing_token_healthy == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the signing token {{ $labels.token }}."
+          description: Its linked keys sign only while another member can. `strongroom status` shows the cause.
+          manual: docs/using/linked-keys.md#failures
+
+      - alert: StrongroomWrongSignatures
+        expr: increase(strongroom_linked_wrong_signatures_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A signing token gave {{ $labels.instance }} a wrong signature, which was not released.
+          description: The node's log names the token and the object. Check whether the object was replaced, or the device is faulty.
+          manual: docs/using/linked-keys.md#failures
+
       - alert: StrongroomApprovalsWaiting
         expr: max by (namespace, job) (strongroom_approvals_oldest_age_seconds) > 3600
         for: 5m

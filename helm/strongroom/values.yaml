@@ -135,6 +135,13 @@ hsm:
   # Environment variables for the PKCS#11 library.
   environment: {}
 
+# PKCS#11 tokens whose private keys can be linked, by name. See "Signing tokens" in README.md.
+#   module, tokenLabel  the path of the library, and the label of the token that all pods share
+#   pinSecret           `name` of an existing Secret, and its `key` (by default, pin)
+#   namespaces          the Strongroom namespaces that may use the token
+#   serial, objects, sessions, deadline and environment are optional (docs/reference/configuration.md).
+signingTokens: {}
+
 api:
   # Additional DNS names and IP addresses for the API certificates, such as an external load balancer's. If
   # you add a name after installation, also run `strongroom cluster settings --allow-name HOST`.

@@ -154,6 +154,21 @@ deadline = {{ toJson . }}
 {{ toJson $name }} = {{ $value | replace "{pod}" $pod | toJson }}
 {{- end }}
 {{- end }}
+{{- range $name, $token := .signingTokens }}
+
+[signing_tokens.{{ $name }}]
+pin_file = "/etc/strongroom/outbound/signing-{{ $name }}.pin"
+{{- range $key, $value := omit $token "pinSecret" "environment" }}
+{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- with $token.environment }}
+
+[signing_tokens.{{ $name }}.environment]
+{{- range $variable, $value := . }}
+{{ toJson $variable }} = {{ $value | replace "{pod}" $pod | toJson }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- range $section := list "raft" "cache" "storage" }}
 {{- $settings := dict }}

@@ -46,6 +46,13 @@
     items: [{key: ca.crt, path: backup-ca.crt}]
 {{- end }}
 {{- end }}
+{{- /* Optional, because a signing token's failure must affect only its keys. */}}
+{{- range $name, $token := .Values.signingTokens }}
+- secret:
+    name: {{ quote $token.pinSecret.name }}
+    optional: true
+    items: [{key: {{ $token.pinSecret.key | default "pin" | quote }}, path: signing-{{ $name }}.pin}]
+{{- end }}
 {{- range $index, $reviewer := (.Values.access).reviewers }}
 - secret:
     name: {{ quote $reviewer.secretName }}

@@ -93,6 +93,7 @@ replicas is {{ $replicas }}, but must be 1 for an arbiter, because a cluster has
   "kmip" (.kmip | default dict | values | compact)
   "outbound" (.outbound | default dict | values | compact)
   "service.type" (ne .service.type "ClusterIP")
+  "signingTokens" .signingTokens
   "tls" (include "strongroom.tls" $)
   "vault" (.vault).enabled
 }}

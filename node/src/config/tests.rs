@@ -368,3 +368,32 @@ fn slow_request_and_traces_are_checked() {
         assert!(parse(text).unwrap_err()[0].1.starts_with(reason), "{text}");
     }
 }
+
+#[test]
+fn signing_tokens_have_defaults_and_are_checked() {
+    let token = "[signing_tokens.release]\nmodule = '/lib/v.so'\ntoken_label = 'r'\n\
+                 pin_file = '/d/r.pin'\nnamespaces = ['default']\n";
+    let parse = |more: &str| {
+        Config::parse(&format!("{GOOD}{token}{more}"), Path::new("f")).unwrap().signing_tokens
+    };
+    let plain = parse("").remove(0);
+    assert_eq!(plain.name.to_string(), "release");
+    assert_eq!((plain.setup.sessions, plain.deadline), (4, Duration::from_secs(3)));
+    assert_eq!((plain.setup.serial, plain.setup.objects), (None, None));
+    let more = "objects = ['a']\nsessions = 8\n[signing_tokens.release.environment]\nCONF = '/c'";
+    let full = parse(more).remove(0);
+    assert_eq!((full.setup.sessions, full.setup.objects), (8, Some(vec!["a".to_owned()])));
+    assert_eq!(full.environment["CONF"], "/c");
+
+    for (text, expected) in [
+        (format!("{token}sessions = 0"), "signing_tokens.release.sessions must be from 1 to 256"),
+        (format!("{token}pin = '1234'"), "signing_tokens.release.pin is unknown"),
+        (token.replace("namespaces = ['default']", ""), "release.namespaces is missing"),
+        (token.replace("['default']", "[]"), "one or more strings"),
+        (token.replace("release", "'a b'"), "the name of a signing token"),
+        (token.replace(".release", ""), "must be in a section [signing_tokens.NAME]"),
+    ] {
+        let reasons = reasons(&format!("{GOOD}{text}"));
+        assert!(reasons.iter().any(|(_, reason)| reason.contains(expected)), "{reasons:?}");
+    }
+}
