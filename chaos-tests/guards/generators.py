@@ -18,7 +18,7 @@ import acme
 import kmip
 from kmip import IDENTIFIER, attribute, date, enumeration, octets, structure, text
 from protocols import Aws, Vault, b64
-from world import DAY, IV, MATERIAL, PLAINTEXT, ROOT_TOKEN, Caller, in_days, seal, unique
+from world import DAY, IV, MATERIAL, PLAINTEXT, ROOT_TOKEN, Caller, in_days, new_link, seal, unique
 
 DATA = b64(b"sixteen bytes...")
 REASON = {"reason": "a test"}
@@ -29,6 +29,7 @@ POINT = b64(
     .public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
 )
 DECRYPTING = ["plain", "rsa"]
+SIGNERS = ["signing", "linked"]
 EXPORTABLE = ["imported", "kmip"]
 # The path parameters of reads, unless a generator gives others.
 PLACEHOLDERS = {f"{{{name}}}": "absent" for name in ["alias", "ca", "issuer", "machine", "policy", "profile", "rule"]}
@@ -153,9 +154,16 @@ def outside_certificate(world, key):
     return {"certificate": signed.public_bytes(serialization.Encoding.PEM).decode()}
 
 
+def child_ca(_, key):
+    return {"name": unique("ca"), "subject": "CN=b", "parent": profile(key)["{ca}"]}
+
+
 def intermediate(world, key):
-    fields = {"name": unique("ca"), "subject": "CN=b", "parent": profile(key)["{ca}"]}
-    return {"{ca}": world.setup("create_ca", fields)["name"]}
+    return {"{ca}": world.setup("create_ca", child_ca(world, key))["name"]}
+
+
+def linked_intermediate(world, key):
+    return {"{ca}": world.setup("create_ca", child_ca(world, key) | new_link())["name"]}
 
 
 def acme_binding(world, key):
@@ -169,16 +177,26 @@ def listed_key(world, key):
     return {"{id}": key.id}
 
 
+# Each of these links a private key in the signing token.
+LINKING = {
+    "link_key": [("plain", lambda *_: {"{name}": unique("new")} | new_link())],
+    "link_version": each(["linked"], lambda *_: new_link(), lambda *_: new_link() | {"stage": True}),
+    "create_ca": on_ca(lambda w, k: child_ca(w, k) | new_link()),
+    "roll_over_ca": on_ca(lambda *_: new_link(), "linked-authority")
+    + on_ca(lambda w, k: linked_intermediate(w, k) | new_link(), "parent"),
+}
 NATIVE = {
-    "create_ca": on_ca(lambda _, k: {"name": unique("ca"), "subject": "CN=b", "parent": profile(k)["{ca}"]}),
+    "link_key": LINKING["link_key"],
+    "link_version": LINKING["link_version"],
+    "create_ca": on_ca(child_ca) + LINKING["create_ca"],
     "show_ca_csr": on_ca({}, "outside"),
     "set_ca_certificate": on_ca(outside_certificate, "outside"),
-    "roll_over_ca": on_ca({}) + on_ca(intermediate, "parent"),
+    "roll_over_ca": on_ca({}) + on_ca(intermediate, "parent") + LINKING["roll_over_ca"],
     "revoke_issued": on_ca(lambda w, k: {"serial": issued_serial(w, k)}),
     "sign_intermediate": on_ca({"csr": CSR, "dns_domains": ["example"]}, "parent"),
     "put_profile": on_ca(OTHER_PROFILE) + on_ca(OTHER_PROFILE | {"subject": {"organizations": ["group"]}}),
     "delete_profile": on_ca(lambda w, k: {"{profile}": w.setup("put_profile", profile(k) | SPARE_PROFILE)["name"]}),
-    "issue_certificate": on_ca({"csr": CSR}),
+    "issue_certificate": on_ca({"csr": CSR}) + on_ca({"csr": CSR}, "linked-authority"),
     "create_acme_binding": on_ca(ACME_BINDING),
     "delete_acme_binding": on_ca(acme_binding),
     "encrypt": [("plain", {"plaintext": DATA})],
@@ -196,15 +214,15 @@ NATIVE = {
     "raw_decrypt": [("kmip", lambda _, k: {"mode": "ctr", "iv": b64(IV), "ciphertext": k.ciphertext})],
     "make_data_key": each(["plain"], {"bits": 256}, {"bits": 256, "wrapped_only": True}),
     "make_data_key_pair": [("plain", {"algorithm": "ed25519"})],
-    "sign": [("signing", {"message": DATA})],
+    "sign": each(SIGNERS, {"message": DATA}),
     "verify": with_result(
         "signing", "sign", {"message": DATA}, "signature", lambda it: {"message": DATA, "signature": it}
     ),
-    "sign_jwt": [("signing", {"claims": {"sub": "a"}})],
+    "sign_jwt": each(SIGNERS, {"claims": {"sub": "a"}}),
     "put_openid_key": [("signing", lambda _, k: {"{id}": k.id})],
     "delete_openid_key": [("signing", listed_key)],
-    "make_csr": [("signing", {"subject": "CN=a"})],
-    "store_certificate": [("signing", {"self_signed": {"subject": "CN=a", "ttl": "1h"}})],
+    "make_csr": each(SIGNERS, {"subject": "CN=a"}),
+    "store_certificate": each(SIGNERS, {"self_signed": {"subject": "CN=a", "ttl": "1h"}}),
     "mac": [("hmac", {"message": DATA})],
     "verify_mac": with_result("hmac", "mac", {"message": DATA}, "mac", lambda it: {"message": DATA, "mac": it}),
     "agree": [("agreeing", {"public_key": POINT})],
@@ -361,7 +379,7 @@ AWS = {
     **{f"GenerateDataKey{end}": [("plain", {"KeySpec": "AES_256"})] for end in ["", "WithoutPlaintext"]},
     **{f"GenerateDataKeyPair{end}": [("plain", {"KeyPairSpec": "ECC_NIST_P256"})] for end in ["", "WithoutPlaintext"]},
     "GenerateRandom": [("plain", {"NumberOfBytes": 16})],
-    "Sign": [("signing", SIGNING)],
+    "Sign": each(SIGNERS, SIGNING),
     "Verify": aws_result("signing", "Sign", SIGNING, "Signature", lambda it: SIGNING | {"Signature": it}),
     "GenerateMac": [("hmac", MAC)],
     "VerifyMac": aws_result("hmac", "GenerateMac", MAC, "Mac", lambda it: MAC | {"Mac": it}),
@@ -447,7 +465,7 @@ VAULT = {
     "Write transit/datakey/<name>/<name>": each(
         ["plain"], lambda _, k: {"path": ["plaintext", k.name]}, lambda _, k: {"path": ["wrapped", k.name]}
     ),
-    "Write transit/sign/<name>[/<option>]": [("signing", {"input": DATA})],
+    "Write transit/sign/<name>[/<option>]": each(SIGNERS, {"input": DATA}),
     "Write transit/verify/<name>[/<option>]": [
         ("signing", lambda w, k: {"input": DATA, "signature": vault_signature(w, k.name)})
     ],

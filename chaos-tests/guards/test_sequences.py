@@ -75,6 +75,8 @@ def test_without_a_guard_every_generator_works_and_every_effect_is_seen(walk):
     generated = {operation for table in generators.TABLES.values() for operation in table}
     failing = generated - walk.succeeded - generators.NEVER_SUCCEEDING
     assert not failing, "\n".join(f"{operation}: {walk.errors[operation]}" for operation in failing)
+    linked = {(step.operation, step.kind) for step in steps() if step.kind.startswith("linked")}
+    assert linked <= walk.succeeded, linked - walk.succeeded
 
 
 def test_no_other_operation_uses_or_changes_a_cas_key(walk):

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 import generators
-from walk import Walk, uses
+from walk import Step, Walk, uses
+from world import unique
 
 ROOT = Path(__file__).parents[2]
 
@@ -163,6 +164,37 @@ def test_every_use_is_guarded_counted_and_visible(walk):
         else:
             send().checked()
     assert not problems, "\n".join(problems)
+
+
+def forbidding(walk, action):
+    text = f'forbid(principal == {walk.actor.cedar}, action in [Action::"{action}"], resource);'
+    return requests_around(walk, [("put_policy", {"text": text})], [("delete_policy", {})], {"{policy}": "no"})
+
+
+def test_every_link_is_guarded_as_an_import(walk):
+    other_actions = {
+        "link_key": "create_key",
+        "link_version": "any_rotate",
+        "create_ca": "create_key",
+        "roll_over_ca": "rotate_key",
+    }
+    for operation, variants in generators.LINKING.items():
+        for step in (Step("native", operation, *variant) for variant in variants):
+            key = walk.key(step.kind)
+            principal, send = walk.prepare(step, key)
+            for action in ["import_key", "any_import", other_actions[operation]]:
+                with forbidding(walk, action):
+                    assert send().is_denied, f"{step} ignores a forbid of {action}"
+            if step.kind.startswith("linked"):
+                with aws_deny(walk, key, principal):
+                    assert send().is_denied, f"{step} ignores an AWS Deny"
+            with walk.frozen():
+                assert not send().ok, f"{step} ignores a freeze"
+            send().checked()
+            assert not send().ok, f"{step} links its object twice"
+    with forbidding(walk, "any_import"):
+        ca = walk.actor.native.send("create_ca", {"name": unique("ca"), "subject": "CN=a"}).checked().json
+        walk.actor.native.send("roll_over_ca", {"{ca}": ca["name"]}).checked()
 
 
 def test_a_deactivated_or_compromised_key_protects_nothing(walk):

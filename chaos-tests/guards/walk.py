@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import generators
 from protocols import Native, Prepared, routes
-from world import MATERIAL, PLAINTEXT, Caller, World, in_days
+from world import MATERIAL, PLAINTEXT, SIGNING_TOKEN, Caller, World, in_days
 
 SEED = int(os.environ.get("GUARDS_SEED", random.randrange(2**32)))
 CREDENTIALS = ["token", "secret", "secret_access_key", "private_key", "hmac_key"]
@@ -39,7 +39,8 @@ class Step:
     @property
     def is_use(self):
         # A root's signature on its own new certificate is part of creating that key.
-        return self.operation in generators.USES and (self.operation, self.kind) != ("roll_over_ca", "authority")
+        is_own_signature = self.operation == "roll_over_ca" and self.kind.endswith("authority")
+        return self.operation in generators.USES and not is_own_signature
 
     @property
     def protects(self):
@@ -70,10 +71,10 @@ def key_effects(before, after):
 
 
 class Walk(World):
-    """A world in which one caller tries everything."""
+    """A world in which one caller tries everything. A cluster can have only one, because its name is fixed."""
 
     def __init__(self):
-        super().__init__()
+        super().__init__(SIGNING_TOKEN)
         self.actor = Caller(self, ["admin", "officer", "user"])
         self.add_policy("permit", self.actor, "export_keys")
         root = self.root.send("show_self").json["principal"].split(":")[1]
@@ -148,7 +149,7 @@ class Walk(World):
             reply = send()
         effects = {name for name, secret in SECRETS if reply.contains(secret)}
         if reply.ok:
-            self.succeeded.add(operation)
+            self.succeeded |= {operation, (operation, step.kind)}
             effects |= {"revokes"} if operation in generators.REVOKING else set()
             effects |= {"releases"} if operation in generators.RELEASING else set()
         else:

@@ -1,6 +1,7 @@
 """A namespace with callers and keys, and what can be observed of it from outside."""
 
 import base64
+import itertools
 import json
 import os
 import secrets
@@ -25,6 +26,9 @@ MATERIAL = b"only for those who may export!!!"
 IV = bytes(range(16))
 DAY = 86_400
 ROOT_TOKEN = os.environ["STRONGROOM_TOKEN"]
+# `tests/e2e/guards.rs` prepares the signing token, and lets only the namespace of this name use it.
+SIGNING_TOKEN = "guards"
+UNLINKED_OBJECTS = itertools.count()
 ALGORITHMS = {
     "rsa": {"algorithm": "rsa-2048", "purpose": "encrypt_decrypt"},
     "signing": {"algorithm": "ecdsa-p256"},
@@ -40,6 +44,11 @@ ALGORITHMS = {
 
 def unique(prefix):
     return f"{prefix}-{secrets.token_hex(4)}"
+
+
+def new_link():
+    """The `link` of a request, for a P-256 object that no request has named yet."""
+    return {"link": {"token": SIGNING_TOKEN, "object": f"object-{next(UNLINKED_OBJECTS)}"}}
 
 
 def in_days(days):
@@ -127,8 +136,8 @@ class Caller:
 
 
 class World:
-    def __init__(self):
-        self.name, self.folder = unique("guards"), tempfile.TemporaryDirectory()
+    def __init__(self, name=None):
+        self.name, self.folder = name or unique("guards"), tempfile.TemporaryDirectory()
         self.root, self.cluster = Native(ROOT_TOKEN, self.name), Native(ROOT_TOKEN, None)
         # The statement that the AWS policy of each new key has besides that for the root.
         self.key_policy = None
@@ -206,10 +215,12 @@ class World:
         return key
 
     def native_key(self, kind):
-        if kind in ["authority", "parent", "outside"]:
+        if kind in ["authority", "linked-authority", "parent", "outside"]:
             return self.authority_key(kind)
         name = unique(kind)
         on_key = {"{name}": name}
+        if kind == "linked":
+            return Key(name, str(uuid.UUID(self.setup("link_key", on_key | new_link())["id"])), kind)
         fields = ALGORITHMS.get(kind) or {
             "expiring": {"expires_at": in_days(60), "deletion_protection": True},
             "rotating": {"rotation": {"period": "365d"}},
@@ -240,7 +251,8 @@ class World:
 
     def authority_key(self, kind):
         """The key of a CA, whose name is the key's without `ca-`."""
-        ca = self.setup("create_ca", {"name": unique(kind), "subject": "CN=a", "external": kind == "outside"})
+        source = new_link() if kind == "linked-authority" else {"external": kind == "outside"}
+        ca = self.setup("create_ca", {"name": unique(kind), "subject": "CN=a"} | source)
         rules = {
             "requesters": [self.actor.principal],
             "dns_names": ["*.example"],

@@ -2,23 +2,55 @@
 
 use std::fs;
 
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, SigningToken};
 use chaos_tests::joining_node::output_text;
 
 use crate::e2e::support::pytest::{pytest, pytest_on};
 
+/// The name of the signing token and of the namespace that may use it, as in `world.py`.
+const SIGNING_TOKEN: &str = "guards";
+/// Each link needs an object of its own, and a walk makes at most 17.
+const LINKABLE_OBJECTS: u8 = 18;
+
+fn signing_token() -> SigningToken {
+    let token = SigningToken::create(SIGNING_TOKEN).unwrap();
+    for number in 0..LINKABLE_OBJECTS {
+        let id = format!("{number:02x}");
+        token.generate("EC:prime256v1", &format!("object-{number}"), &id).unwrap();
+    }
+    token
+}
+
+fn token_section(token: &SigningToken, node: &str) -> String {
+    token.section_with(node, &format!("namespaces = ['{SIGNING_TOKEN}']")).unwrap()
+}
+
+/// Runs one `FILE::TEST` against a new node that has a signing token.
+async fn pytest_with_token(test: &str) {
+    let token = signing_token();
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let section = token_section(&token, &cluster.nodes[0].name);
+    cluster.reconfigure(0, |config| config + &section).await;
+    pytest_on(&cluster, "STRONGROOM_PROTOCOL_PYTHON", "guards", test);
+}
+
+async fn pytest_without_token(test: &str) {
+    pytest("guards", test, 1).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_known_route_bypasses_a_guard() {
-    pytest("guards", "test_cases.py", 1).await;
+    pytest_without_token("test_cases.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn approvals_and_evidence_know_every_source_of_access() {
-    pytest("guards", "test_evidence.py", 1).await;
+    pytest_without_token("test_evidence.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_before_use_holds_in_every_protocol() {
+    let token = signing_token();
     let mut cluster =
         DevCluster::start(&ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;
     let home = cluster.ca.parent().unwrap().to_owned();
@@ -37,30 +69,30 @@ async fn backup_before_use_holds_in_every_protocol() {
         recipient.trim()
     );
     for node in 0..cluster.nodes.len() {
-        let config = &cluster.nodes[node].config;
-        fs::write(config, fs::read_to_string(config).unwrap() + &section).unwrap();
-        cluster.kill(node);
-        cluster.restart(node).await;
+        let token_section = token_section(&token, &cluster.nodes[node].name);
+        cluster.reconfigure(node, |config| config + &section + &token_section).await;
     }
     pytest_on(&cluster, "STRONGROOM_PROTOCOL_PYTHON", "guards", "test_backup_before_use.py");
 }
 
-/// Runs each of the named tests in `$file` against a cluster of its own.
+/// Runs each of the named tests in `$file` with `$run`, against a cluster of its own.
 macro_rules! tests {
-    ($file:literal: $($name:ident),+) => {$(
+    ($run:ident, $file:literal: $($name:ident),+) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
-            super::pytest("guards", concat!($file, "::test_", stringify!($name)), 1).await;
+            super::$run(concat!($file, "::test_", stringify!($name))).await;
         }
     )+};
 }
 
 mod sequences {
-    tests!("test_sequences.py":
+    tests!(pytest_without_token, "test_sequences.py":
         every_operation_has_a_generator,
+        no_other_operation_uses_or_changes_a_cas_key
+    );
+    tests!(pytest_with_token, "test_sequences.py":
         without_a_guard_every_generator_works_and_every_effect_is_seen,
         a_forbid_of_a_group_prevents_its_effect,
-        no_other_operation_uses_or_changes_a_cas_key,
         an_aws_deny_prevents_its_effect,
         a_certificate_revokes_only_its_own_keys,
         one_person_achieves_nothing_that_a_rule_covers,
@@ -74,8 +106,9 @@ mod sequences {
 }
 
 mod uses {
-    tests!("test_uses.py":
-        every_guard_and_every_use_is_in_the_matrix,
+    tests!(pytest_without_token, "test_uses.py": every_guard_and_every_use_is_in_the_matrix);
+    tests!(pytest_with_token, "test_uses.py":
+        every_link_is_guarded_as_an_import,
         every_use_is_guarded_counted_and_visible,
         a_deactivated_or_compromised_key_protects_nothing,
         no_use_needs_a_missing_or_retired_version
