@@ -15,6 +15,7 @@ pub mod planned;
 pub mod restore;
 pub mod revocation;
 pub mod secrecy;
+pub mod signing;
 pub mod standby;
 
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,7 @@ pub enum Check {
     Bucket,
     Kmip,
     Acme,
+    Signing,
     Digests,
     Recovery,
     Standby,
@@ -75,6 +77,7 @@ impl Check {
             Self::Bucket => ("bucket", "Only new key material waits for the bucket"),
             Self::Kmip => ("kmip", "No acknowledged KMIP object is lost or changed"),
             Self::Acme => ("acme", "Every CRL has all acknowledged revocations"),
+            Self::Signing => ("signing", "A signing token's failure affects only its keys"),
             Self::Digests => ("digests", "All replicas hold the same state"),
             Self::Recovery => ("recovery", "Every node serves again after the faults"),
             Self::Standby => ("standby", "A standby loses no more than its reported lag"),

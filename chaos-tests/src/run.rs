@@ -33,13 +33,14 @@ pub use self::error::RunError;
 use self::state::{Observations, RunState};
 use crate::checks::acme::Certificates;
 use crate::checks::secrecy::Canaries;
+use crate::checks::signing::ClusterEvents;
 use crate::checks::{self, Check, CheckResult, Verdict};
 use crate::history::{History, Nanos};
 use crate::report::{Report, RunDetails, Statistics};
 use crate::scenario::Scenario;
 use crate::scenario::schedule::schedule;
 use crate::sync::lock;
-use crate::workload::{AcmeLoad, KmipLoad, Load, WorkloadTarget};
+use crate::workload::{AcmeLoad, KmipLoad, Load, SigningLoad, WorkloadTarget};
 use crate::{program, units};
 
 /// How long the cluster may take to become healthy once no fault is active.
@@ -121,6 +122,10 @@ async fn run_mixed_load(
     let kmip_load = cluster.start_kmip_load(*seed)?;
     let acme_load = AcmeLoad::start(&cluster, *seed);
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
+    let signing_load = match cluster.signing_token() {
+        Some(_) => Some(SigningLoad::start(&cluster, Arc::clone(&load.recorder), *seed).await?),
+        None => None,
+    };
     let run = RunState::new(options, cluster, canaries, Arc::clone(&load.recorder), stop);
     let mut monitors = monitor::start(&run, scenario.cluster.serve_on);
     inject_faults(&run, scenario, *seed).await;
@@ -132,6 +137,10 @@ async fn run_mixed_load(
     run.probes.close();
     run.probes.wait().await;
     run.print("reading every key back");
+    let signatures = match signing_load {
+        Some(signing_load) => Some(signing_load.finish().await),
+        None => None,
+    };
     // ACME ends first, because the audit check waits only for the history's last receipt.
     let certificates = acme_load.finish().await;
     let ((), kmip) = tokio::join!(load.final_reads(&run.cluster), check_kmip(kmip_load));
@@ -144,6 +153,15 @@ async fn run_mixed_load(
     let observations = run.take_observations();
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
     checks.extend([recovery, kmip, check_acme(certificates.as_ref())]);
+    if let Some(signatures) = signatures {
+        let events = ClusterEvents {
+            faults: &observations.faults,
+            leaders: &observations.leaders,
+            token_holders: scenario.cluster.kek_holders(),
+            relayed_signatures: observations.relayed_signatures,
+        };
+        checks.push(signatures.check(&history, events));
+    }
     if let Some(coverage) = checks.iter_mut().find(|result| result.id == Check::Coverage) {
         coverage.summary = format!("{}; {} through XKS", coverage.summary, load.xks_successes());
     }

@@ -248,6 +248,11 @@ impl Scenario {
             && (self.total_loss.is_none() || fault.target != Target::All)
         {
             "needs [total_loss] and target = \"all\", because all nodes share the bucket"
+        } else if fault.kind.needs_signing_token()
+            && (self.total_loss.is_some()
+                || self.faults().iter().any(|other| matches!(other.kind, FaultKind::Upgrade {})))
+        {
+            "must not be combined with [total_loss] or `upgrade`"
         } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
             "must target a single node, because it destroys that node's data"
         } else if fault.peers.is_some() && fault.kind.category() != FaultCategory::Network {
@@ -333,6 +338,7 @@ mod tests {
             (fault("kind = 'pause', target = 'n0'"), "target must be"),
             (fault("kind = 'packet_loss', percent = 100"), "from 1 to 90"),
             (fault("kind = 'kill', during = [{ kind = 'hsm_outage' }]"), "softhsm"),
+            (fault("kind = 'signing_token_outage', during = [{ kind = 'upgrade' }]"), "combined"),
             (fault("kind = 'disk_loss', target = 'all'"), "single node"),
         ] {
             let error = Scenario::parse(&text).unwrap_err().to_string();

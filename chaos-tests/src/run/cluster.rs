@@ -5,6 +5,7 @@ mod arbiter_search;
 mod sites;
 
 use std::ffi::OsString;
+use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -26,14 +27,14 @@ use crate::aws::AwsCaller;
 use crate::bad_disk::BadDisk;
 use crate::checks::secrecy::Canaries;
 use crate::checks::secrecy::arbiter::ArbiterSearch;
-use crate::dev_cluster::{Hsm, Ports, Signal};
+use crate::dev_cluster::{Hsm, Ports, Signal, SigningToken};
 use crate::ext4::Ext4;
 use crate::kmip::Identity;
 use crate::program::succeeded;
 use crate::proxy::{PeerProxy, StreamObserver};
 use crate::scenario::ClusterShape;
 use crate::scenario::fault::FaultKind;
-use crate::workload::{KmipLoad, WorkloadTarget};
+use crate::workload::{KmipLoad, SigningLoad, WorkloadTarget};
 use crate::{metrics, tools};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -52,6 +53,8 @@ pub struct Cluster {
     pub(super) folder: TempDir,
     pub(super) description: ClusterDescription,
     destination: Option<Destination>,
+    /// If the scenario needs a signing token: the token, or why it could not be created.
+    signing_token: Option<Result<SigningToken, String>>,
     preload: OsString,
     arbiter_search: Option<Arc<ArbiterSearch>>,
     /// Why the nodes have no file systems of their own, if the scenario needs them.
@@ -97,6 +100,11 @@ impl Cluster {
             adjust_config(&node.config)?;
             nodes.push(ManagedNode::new(node.clone(), binary, &options.out)?);
         }
+        let needs_signing_token = faults.iter().any(|fault| fault.kind.needs_signing_token());
+        let signing_token = needs_signing_token.then(|| {
+            share_signing_token(&nodes)
+                .map_err(|error| format!("needs SoftHSM 2 and OpenSC: {error}"))
+        });
         if let Some(zone) = &shape.arbiter {
             let arbiter =
                 sites::configure_arbiter(nodes.len(), zone, routes[nodes.len()], folder.path())?;
@@ -116,6 +124,7 @@ impl Cluster {
             folder,
             description,
             destination,
+            signing_token,
             preload,
         };
         if let Some(canaries) = canaries {
@@ -132,8 +141,18 @@ impl Cluster {
         self.destination.as_ref().expect("only a scenario with [total_loss] uses the bucket")
     }
 
+    /// The token that all nodes but the arbiter share, if the scenario has one.
+    pub(super) fn signing_token(&self) -> Option<&SigningToken> {
+        self.signing_token.as_ref()?.as_ref().ok()
+    }
+
     /// Fails if the machine, the binary or the size of the cluster does not allow this fault.
     pub(super) fn check_supported(&self, kind: FaultKind) -> Result<(), RunError> {
+        if let Some(Err(reason)) = &self.signing_token
+            && kind.needs_signing_token()
+        {
+            return Err(RunError::Unsupported(reason.clone()));
+        }
         let reason = match &self.loop_device_error {
             Some(error) if kind.needs_loop_device() => error,
             _ if kind.needs_softhsm() && self.nodes[0].softhsm.is_none() => "needs SoftHSM 2",
@@ -353,6 +372,16 @@ async fn bootstrap(
     let description = dev::await_description(&mut child, &data.join("cluster.json"), &log).await;
     block_in_place(|| dev::stop(&mut child));
     description
+}
+
+/// Creates a signing token, and adds it to the configuration of the stopped nodes.
+fn share_signing_token(nodes: &[ManagedNode]) -> Result<SigningToken, RunError> {
+    let token = SigningLoad::create_token()?;
+    for node in nodes {
+        let config = fs::read_to_string(&node.config)? + &token.section(&node.name)?;
+        fs::write(&node.config, config)?;
+    }
+    Ok(token)
 }
 
 fn mount_file_systems(nodes: &mut [ManagedNode]) -> Result<(), RunError> {

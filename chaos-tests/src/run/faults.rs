@@ -6,6 +6,7 @@ mod expectations;
 mod maintenance;
 mod network;
 mod process;
+mod signing_token;
 
 use std::time::Duration;
 
@@ -114,6 +115,7 @@ impl<'a> Injection<'a> {
             FaultKind::HsmOutage {} => self.impair_hsms(&format!("fail={DEVICE_ERROR}")).await,
             FaultKind::SlowHsm { delay } => self.impair_hsms(&format!("slow={}", delay.0)).await,
             FaultKind::HsmLoss {} => self.replace_hsm().await?,
+            FaultKind::SigningTokenOutage {} => self.take_signing_token().await?,
             FaultKind::SlowBucket { delay } => {
                 self.impair_bucket(BucketFault::Slow(Duration::from_millis(delay.0))).await;
             }

@@ -65,7 +65,7 @@ pub(super) async fn run(run: Arc<RunState>, faults: Vec<ScheduledFault>, is_only
 }
 
 /// Runs a fault on a healthy cluster. Only then can a failed request be blamed on a planned leader
-/// change.
+/// change, or on the signing token.
 async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), RunError> {
     let healthy = run.stop.run_until_cancelled(run.cluster.await_healthy(super::RECOVERY_TIMEOUT));
     let Some(()) = healthy.await.transpose()? else { return Ok(()) };
@@ -77,7 +77,7 @@ async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), Run
         && (matches!(kind, FaultKind::TransferLeader {})
             || stops_nodes && run.cluster.shape.voters() >= 3);
     let follows_fault = run.observations().faults.last().is_some_and(|it| it.kind != kind.name());
-    if is_planned && follows_fault {
+    if (is_planned || is_simple && kind.needs_signing_token()) && follows_fault {
         sleep(SETTLE_TIME).await;
     }
     let record = run_fault(run, scheduled, &OuterFaults::default()).await?;

@@ -52,6 +52,8 @@ pub(super) struct Observations {
     pub(super) planned_changes: Vec<PlannedChange>,
     pub(super) corruptions: Vec<CorruptionRecord>,
     pub(super) digests: DigestLog,
+    /// The signatures that nodes without their signing token obtained from other members.
+    pub(super) relayed_signatures: u64,
     pub(super) unexpected_exits: Vec<Violation>,
     pub(super) expectations: usize,
     pub(super) unmet_expectations: Vec<Violation>,

@@ -38,6 +38,7 @@ pub const SCENARIOS: &[(&str, &str)] = embed![
     "revocation",
     "rolling-restart",
     "rolling-upgrade",
+    "signing-token",
     "site-links",
     "site-loss",
     "slow-bucket",

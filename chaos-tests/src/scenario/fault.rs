@@ -93,6 +93,7 @@ pub enum FaultKind {
         delay: Span,
     },
     HsmLoss {},
+    SigningTokenOutage {},
     SlowBucket {
         delay: Span,
     },
@@ -240,6 +241,7 @@ impl FaultKind {
             Self::HsmOutage {} => ("hsm_outage", Hsm),
             Self::SlowHsm { .. } => ("slow_hsm", Hsm),
             Self::HsmLoss {} => ("hsm_loss", Hsm),
+            Self::SigningTokenOutage {} => ("signing_token_outage", Hsm),
             Self::SlowBucket { .. } => ("slow_bucket", Bucket),
             Self::FullBucket {} => ("full_bucket", Bucket),
             Self::BucketOutage {} => ("bucket_outage", Bucket),
@@ -311,13 +313,21 @@ impl FaultKind {
             Some("root")
         } else if self.needs_softhsm() {
             Some("SoftHSM 2")
+        } else if self.needs_signing_token() {
+            Some("SoftHSM 2 and OpenSC")
         } else {
             matches!(self, Self::Upgrade {}).then_some("an earlier release")
         }
     }
 
+    /// Whether the nodes must keep their KEKs in SoftHSM.
     pub fn needs_softhsm(self) -> bool {
-        self.category() == FaultCategory::Hsm
+        self.category() == FaultCategory::Hsm && !self.needs_signing_token()
+    }
+
+    /// Whether the nodes must share a signing token, whose keys the workload links.
+    pub fn needs_signing_token(self) -> bool {
+        matches!(self, Self::SigningTokenOutage {})
     }
 
     /// Whether each node needs a file system of its own.

@@ -62,6 +62,7 @@ scenarios!(
     revocation,
     rolling_restart,
     rolling_upgrade,
+    signing_token,
     site_links,
     site_loss,
     slow_bucket,
