@@ -92,6 +92,11 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     {
         eprintln!("warning: continuing without SoftHSM: {failure}");
     }
+    if mentions("signing_token_outage")
+        && let Err(failure) = tools::system_packages(&[tools::SOFTHSM, tools::OPENSC])
+    {
+        eprintln!("warning: continuing without a signing token: {failure}");
+    }
     tool.envs(scenario.as_deref().map(bucket_server).transpose()?.flatten());
     // Build the previous release first, because that overwrites the server in the target directory.
     if mentions("upgrade") && !plan.has_previous_binary {

@@ -27,6 +27,7 @@ type SystemPackage = (&'static str, &'static str);
 
 pub(crate) const AGE: SystemPackage = ("age", "age");
 pub(crate) const CURL: SystemPackage = ("curl", "curl");
+pub(crate) const OPENSC: SystemPackage = ("opensc", "pkcs11-tool");
 pub(crate) const OPENSSL: SystemPackage = ("openssl", "openssl");
 pub(crate) const SOFTHSM: SystemPackage = ("softhsm2", "softhsm2-util");
 pub(crate) const SSH_KEYGEN: SystemPackage = ("openssh-client", "ssh-keygen");

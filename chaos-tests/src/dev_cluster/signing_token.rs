@@ -7,10 +7,15 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use tempfile::TempDir;
 
+use super::process::or_panic;
+use super::{DevCluster, POLL_INTERVAL};
+use crate::metrics;
 use crate::program::{ProgramError, run};
+use crate::run::poller::Poller;
 
 /// The paths where Linux distributions install the SoftHSM library.
 const MODULES: [&str; 3] = [
@@ -20,6 +25,7 @@ const MODULES: [&str; 3] = [
 ];
 /// The name under which the token's owner, and not a node, uses the token.
 const OWNER: &str = "owner";
+const HEALTH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A token in a temporary folder, which is deleted on drop. Nodes are identified by their names.
 #[derive(Debug)]
@@ -139,5 +145,40 @@ impl SigningToken {
 
     fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
+    }
+}
+
+impl DevCluster {
+    /// Appends to each node's configuration the text that `section` returns for the node's name, and
+    /// restarts all nodes at once.
+    pub async fn restart_with_sections(&mut self, section: impl Fn(&str) -> String) {
+        let nodes = 0..self.nodes.len();
+        for node in nodes.clone() {
+            let config = &self.nodes[node].config;
+            let text = fs::read_to_string(config).expect("a configuration");
+            fs::write(config, text + &section(&self.nodes[node].name)).expect("written");
+            self.kill(node);
+        }
+        for node in nodes.clone() {
+            self.respawn(node).await;
+        }
+        for node in nodes {
+            self.await_serving(node).await;
+        }
+    }
+
+    /// Waits until the node reports this health for its only signing token.
+    pub async fn await_signing_token(&self, node: usize, is_healthy: bool) {
+        let node = &self.nodes[node];
+        let poller = Poller::with_interval(HEALTH_TIMEOUT, POLL_INTERVAL);
+        loop {
+            let page = metrics::scrape(&node.admin_address).await.unwrap_or_default();
+            let health = metrics::value(&page, "strongroom_signing_token_healthy");
+            if health == Some(u64::from(is_healthy)) {
+                return;
+            }
+            let reason = format!("the signing token of {} has the health {health:?}", node.name);
+            or_panic(poller.retry(reason).await);
+        }
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod derived;
 pub(crate) mod hsm_faults;
 pub(crate) mod kek_rotation;
 pub(crate) mod lifecycle;
+pub(crate) mod linked;
 pub(crate) mod mixed_hsms;
 pub(crate) mod reencrypt;
 pub(crate) mod serve_on;

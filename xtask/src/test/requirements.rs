@@ -228,6 +228,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| packages(&[tools::SOFTHSM]),
     },
     Requirement {
+        name: "signing-token",
+        lowest_tier: Tier::Gate,
+        provide: |_| packages(&[tools::SOFTHSM, tools::OPENSC]),
+    },
+    Requirement {
         name: "openssl",
         lowest_tier: Tier::Gate,
         provide: |_| packages(&[tools::OPENSSL]),
@@ -284,7 +289,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
                 tools::SOFTHSM,
                 ("binutils", "nm"),
                 ("libp11-kit-dev", "/usr/include/p11-kit-1/p11-kit/pkcs11.h"),
-                ("opensc", "pkcs11-tool"),
+                tools::OPENSC,
             ])?;
             let python = tools::venv_of("venv-pkcs11", &["chaos-tests/pkcs11/requirements.txt"])?;
             Ok(variables([("STRONGROOM_PKCS11_PYTHON", python)]))
