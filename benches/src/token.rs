@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use chaos_tests::joining_node::NodeFiles;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
@@ -189,6 +189,47 @@ impl RawToken {
         let handles = self.sessions[0].find_objects(&template).expect("a search");
         let [key] = handles[..] else { panic!("{} keys of that name", handles.len()) };
         key
+    }
+
+    /// Looks up the PKCS#11 object handle of the token's only private key.
+    ///
+    /// # Panics
+    ///
+    /// Panics unless the token has exactly one private key.
+    pub fn private_key(&self) -> ObjectHandle {
+        let template = [Attribute::Class(ObjectClass::PRIVATE_KEY)];
+        let handles = self.sessions[0].find_objects(&template).expect("a search");
+        let [key] = handles[..] else { panic!("{} private keys", handles.len()) };
+        key
+    }
+
+    /// Repeats `work` in every session for `duration`, after a warm-up of a tenth of that time.
+    /// Returns the calls per second.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `work` panics.
+    pub fn rate_during(self, duration: Duration, work: impl Fn(&Session) + Sync) -> f64 {
+        let Self { library, sessions } = self;
+        let start = Instant::now() + duration / 10;
+        let end = start + duration;
+        let repeat = &|session: Session| {
+            let mut calls = 0_u32;
+            while Instant::now() < end {
+                work(&session);
+                calls += u32::from((start..end).contains(&Instant::now()));
+            }
+            calls
+        };
+        let calls: u32 = std::thread::scope(|threads| {
+            let workers: Vec<_> = sessions
+                .into_iter()
+                .map(|session| threads.spawn(move || repeat(session)))
+                .collect();
+            workers.into_iter().map(|worker| worker.join().expect("no panic")).sum()
+        });
+        library.finalize().expect("finalized");
+        f64::from(calls) / duration.as_secs_f64()
     }
 
     /// Runs `work` on all items, split across the sessions, and returns the items per second.

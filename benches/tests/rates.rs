@@ -42,6 +42,16 @@ fn pkcs11_reports_its_figures() {
 }
 
 #[test]
+fn linked_signing_reports_its_figures() {
+    let figures = [
+        "control: rate relative to a direct caller",
+        "three nodes: rate relative to a direct caller",
+        "one node: rate relative to a direct caller",
+    ];
+    assert_reports(&mut benchmark("linked-signing"), &figures);
+}
+
+#[test]
 fn issuing_reports_its_figures_beside_vault() {
     let figures = [
         "3 nodes: rate relative to Vault",

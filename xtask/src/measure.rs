@@ -86,6 +86,8 @@ enum Need {
     Pkcs11,
     /// The S3 server SeaweedFS, passed as `WEED_BIN`.
     Seaweedfs,
+    /// `pkcs11-tool`, which generates keys in a signing token.
+    Opensc,
     /// Valgrind, for callgrind.
     Valgrind,
 }
@@ -237,6 +239,10 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::Pykmip => command.envs([tools::kmip_python()?]),
             Need::Pkcs11 => command.envs([build_pkcs11_library("release")?]),
             Need::Seaweedfs => command.envs([tools::seaweedfs()?]),
+            Need::Opensc => {
+                tools::system_packages(&[tools::OPENSC])?;
+                continue;
+            }
             Need::Valgrind => {
                 tools::system_packages(&[("valgrind", "valgrind")])?;
                 continue;

@@ -19,6 +19,7 @@ mod large_backup;
 mod large_node;
 mod large_state;
 mod latency;
+mod linked_signing;
 mod many_keys;
 mod past_access;
 mod pkcs11;
@@ -50,6 +51,7 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("large-node", large_node::main),
     ("large-state", large_state::main),
     ("latency", latency::main),
+    ("linked-signing", linked_signing::main),
     ("many-keys", many_keys::main),
     ("past_access", past_access::main),
     ("pkcs11", pkcs11::main),
