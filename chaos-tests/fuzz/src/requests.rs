@@ -72,6 +72,8 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::SetCaCertificate>,
     parse_single::<wire::SignCsr>,
     parse_single::<wire::SignIntermediate>,
+    parse_single::<wire::LinkKey>,
+    parse_single::<wire::LinkVersion>,
     parse_single::<wire::SignJwt>,
     parse_single::<
         wire::Extended<wire::Extended<wire::CreateAccessKey, wire::AccessKeyKind>, wire::XksKeys>,

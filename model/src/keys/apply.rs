@@ -112,9 +112,6 @@ impl ApplyContext<'_> {
         let key = self.load_target_for(target, Operation::Rotate)?;
         objects::check_may_add_version(&key)?;
         check_not_migrating(&key)?;
-        if key.traits.is_linked() {
-            return Err(Reject::linked_key_rotation().into());
-        }
         if key.needs_imports() {
             return Err(Reject::imported_key_rotation().into());
         }

@@ -34,6 +34,7 @@ impl KeyPosture {
             next_rotation: key.rotation.map_or(Time(u64::MAX), |rotation| rotation.next_at),
             last_used: last_used.unwrap_or(Time(0)),
             can_rotate: !key.traits.is_kmip_object
+                && !key.traits.is_linked()
                 && key.purpose != model_types::Purpose::PublicOnly,
             is_exportable: key.traits.is_exportable(),
             is_compromised: key.lifecycle.phase.compromise().is_some(),

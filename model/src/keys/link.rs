@@ -76,7 +76,7 @@ impl NewLink {
     pub(crate) fn details(&self) -> Details {
         let KeyLink { token, object_id, object_label, claims, .. } = &self.link;
         vec![
-            ("token", text(token)),
+            ("signing_token", text(token)),
             ("object", text(object_label)),
             ("object_id", text(hex::encode(object_id))),
             ("public_key_hash", text(hex::encode(self.link.public_key_hash))),

@@ -106,6 +106,7 @@ impl ApplyContext<'_> {
             return Ok(Receipt::Key(Box::new(key)));
         }
         for (stored, usage) in &it.versions[existing..] {
+            self.check_link(&key, stored.version)?;
             let mut stored = stored.clone();
             if stored.state.destroyed_at().is_some() {
                 stored.wrapped = None;

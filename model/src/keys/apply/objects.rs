@@ -71,6 +71,9 @@ impl ApplyContext<'_> {
 /// Rejects a new version of a KMIP object. Its clients hold the material, and expect an identifier
 /// to always return the same bytes.
 pub(super) fn check_may_add_version(key: &Key) -> Result<(), Reject> {
+    if key.traits.is_linked() {
+        return Err(Reject::linked_key_rotation());
+    }
     if key.traits.is_kmip_object {
         let message = "a KMIP object has only one version: replace it with KMIP's Re-key operation";
         return Err(Reject::UnsupportedForKey(message.into()));

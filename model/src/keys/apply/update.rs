@@ -144,9 +144,6 @@ fn amend_rotation(key: &mut Key, patch: &LifecyclePatch, now: Time) -> Result<()
     if key.rotation.is_some() {
         super::objects::check_may_add_version(key)?;
     }
-    if key.rotation.is_some() && key.traits.is_linked() {
-        return Err(Reject::linked_key_rotation());
-    }
     if key.rotation.is_some() && key.needs_imports() {
         return Err(Reject::imported_key_rotation());
     }

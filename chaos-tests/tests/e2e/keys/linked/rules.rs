@@ -45,15 +45,15 @@ async fn settings_states_and_limits_apply_to_a_linked_key() {
     let records = get(&client, "/v1/audit/entries?key=code&action=link_key&outcome=done").await;
     let records = records.unwrap();
     let details = &records["entries"][0]["details"];
-    for field in ["token", "object", "object_id", "public_key_hash", "device_serial"] {
+    assert_eq!(details["signing_token"], key["link"]["token"]);
+    for field in ["object", "object_id", "public_key_hash", "device_serial"] {
         assert!(details[field].as_str().is_some_and(|text| !text.is_empty()), "{details}");
         assert_eq!(details[field], key["link"][field], "{field}");
     }
     assert_eq!(details["device_claims.never_extractable"], "true", "{details}");
 
     cluster.permit_export(&cluster.token).await;
-    assert_refused(&cluster, "key export code", "unsupported_for_key");
-    for line in ["key backup code", "key rotate code"] {
+    for line in ["key export code", "key backup code", "key rotate code"] {
         assert_refused(&cluster, line, "linked");
     }
 

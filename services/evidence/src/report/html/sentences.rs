@@ -137,7 +137,6 @@ fn placeholder(report: &Report, record: &AuditEntry, placeholder: &str) -> Optio
         "holder" => name(&report.names, &removed?.holder).to_owned(),
         "removed" => list(removed?.allowed.iter().map(|allowed| action_label(allowed))),
         "cause" => record.reason.clone()?,
-        "signing_token" if is_link(record) => record.details.get("token")?.clone(),
         "lost_at" => report.hsms_lost_at.get(&record.node_in_detail("node")?)?.to_string(),
         detail => detail_value(report, record, detail, record.details.get(detail)?),
     })
@@ -149,7 +148,6 @@ pub(super) fn details(report: &Report, record: &AuditEntry, template: &str) -> M
     let is_shown = |detail: &str| match detail {
         "name" if has("machine") => false,
         "token" if has("administrator") => false,
-        "token" if template.contains("{signing_token}") => false,
         "constrained" => record.details[detail] == "true",
         "node" => !has("name"),
         "roles" => !has("bindings"),
@@ -169,11 +167,6 @@ pub(super) fn details(report: &Report, record: &AuditEntry, template: &str) -> M
         @if !shown.is_empty() { .note.long { (shown.join("; ")) } }
         @if let Some(text) = record.details.get("text") { pre { (text) } }
     }
-}
-
-/// Whether the record links a private key. Its detail `token` then names a signing token.
-fn is_link(record: &AuditEntry) -> bool {
-    record.details.contains_key("public_key_hash")
 }
 
 /// The audit log replaces sensitive texts by a keyed hash, which tells a reader nothing.
@@ -203,7 +196,6 @@ fn detail_label(detail: &str) -> String {
 fn detail_value(report: &Report, record: &AuditEntry, detail: &str, value: &str) -> String {
     let principals = principals_in_detail(detail, value);
     let readable = match detail {
-        "token" if is_link(record) => None,
         _ if !principals.is_empty() => {
             Some(list(principals.iter().map(|id| name(&report.names, id))))
         }

@@ -148,6 +148,9 @@ pub(crate) fn check_export(
     key: &Key,
     protection: ExportProtection<'_>,
 ) -> Result<(), Error> {
+    if key.traits.is_linked() {
+        return Err(super::select_versions::needs_material(key));
+    }
     match (export_limit(authz, key)?, protection) {
         (limit @ Export::None, _) | (limit @ Export::Sealed, ExportProtection::Plaintext) => {
             Err(Error::export_not_allowed(&key.name, limit))
