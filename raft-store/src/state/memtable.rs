@@ -4,14 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use smallvec::SmallVec;
+
 use crate::state::merge::RecordRef;
+
+/// A record's key in a map. Most are stored inline, which saves a cache miss for each comparison.
+pub(super) type RecordName = SmallVec<[u8; 24]>;
 
 /// The approximate memory overhead of a map entry, excluding its key and value.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memtable {
-    records: BTreeMap<Vec<u8>, Vec<u8>>,
+    records: BTreeMap<RecordName, Vec<u8>>,
     /// Tombstones: the deleted keys, whether or not an on-disk layer contains them.
     removed: BTreeSet<Vec<u8>>,
     bytes: usize,
@@ -29,13 +34,13 @@ impl Memtable {
                 self.removed.remove(&name);
                 self.bytes += size(&value);
                 let name_bytes = name.len();
-                match self.records.insert(name, value) {
+                match self.records.insert(RecordName::from_slice(&name), value) {
                     Some(before) => self.bytes -= size(&before),
                     None => self.bytes += name_bytes,
                 }
             }
             None => {
-                if let Some(before) = self.records.remove(&name) {
+                if let Some(before) = self.records.remove(name.as_slice()) {
                     self.bytes -= name.len() + size(&before);
                 }
                 self.bytes += name.len() + ENTRY_OVERHEAD_BYTES;
@@ -53,8 +58,8 @@ impl Memtable {
         result.map(|(name, value)| RecordRef::InMemtable(name, value))
     }
 
-    pub(super) fn records(&self) -> &BTreeMap<Vec<u8>, Vec<u8>> {
-        &self.records
+    pub(super) fn records(&self) -> impl ExactSizeIterator<Item = (&[u8], &[u8])> {
+        self.records.iter().map(|(name, value)| (name.as_slice(), value.as_slice()))
     }
 
     pub(super) fn removed(&self) -> impl Iterator<Item = &Vec<u8>> {
@@ -62,8 +67,8 @@ impl Memtable {
     }
 
     /// Iterates over all written and deleted keys.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
-        self.records.keys().chain(&self.removed)
+    pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.records().map(|(name, _)| name).chain(self.removed.iter().map(Vec::as_slice))
     }
 
     pub(super) fn is_empty(&self) -> bool {

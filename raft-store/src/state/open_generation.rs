@@ -326,7 +326,7 @@ impl OpenGeneration {
 
     /// Returns the keys written or deleted since the last memtable flush.
     pub(super) fn memtable_keys(&self) -> BTreeSet<Vec<u8>> {
-        self.memtable.keys().cloned().collect()
+        self.memtable.keys().map(<[u8]>::to_vec).collect()
     }
 
     /// Copies a sorted run (a flushed memtable) from another sled database into this one. Records

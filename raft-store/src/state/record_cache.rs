@@ -10,13 +10,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use foldhash::fast::RandomState;
 use model::{Changes, StateReadError};
 
+use crate::state::memtable::RecordName;
+
 /// Many shards keep readers apart, and make each eviction short.
 const SHARDS: usize = 64;
 /// The approximate memory of an entry, without its name and value.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
 /// The value of each record, or `None` for one that does not exist.
-type Entries = HashMap<Box<[u8]>, Option<Vec<u8>>, RandomState>;
+type Entries = HashMap<RecordName, Option<Vec<u8>>, RandomState>;
 
 pub(super) struct RecordCache {
     shards: Vec<Mutex<Shard>>,

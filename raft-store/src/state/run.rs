@@ -56,12 +56,12 @@ pub(super) fn write(
         writer.insert(REMOVED, part, encode(&names))?;
     }
     let mut chunks = RunIndex::new(memtable.records().len());
-    let records: Vec<_> = memtable.records().iter().collect();
+    let records: Vec<_> = memtable.records().collect();
     for (part, chunk) in
         (0..).zip(split_into_parts(&records, |(name, value)| name.len() + value.len()))
     {
         let body = encode_chunk(chunk);
-        chunks.add(chunk.iter().map(|(name, _)| name.as_slice()), &body);
+        chunks.add(chunk.iter().map(|(name, _)| *name), &body);
         writer.insert(RECORDS, part, body)?;
     }
     tree.apply_batch(writer.batch).map_err(|error| sled_error(&error))?;
