@@ -20,8 +20,11 @@ impl<N: Node> Dispatcher<N> {
     /// Whether every possible leader can authenticate this request from its audit record. A leader
     /// of release 0.4 declines the records of signed requests, which would then be computed twice.
     pub(super) fn leader_accepts_records_of(&self, request: &RequestMetadata) -> bool {
-        !matches!(request.credential, Credential::Signed(_))
-            || self.node.state_format().is_ok_and(|format| format >= model::FORMAT_7)
+        !matches!(request.credential, Credential::Signed(_)) || self.has_format_7()
+    }
+
+    fn has_format_7(&self) -> bool {
+        self.node.state_format().is_ok_and(|format| format >= model::FORMAT_7)
     }
 
     /// Makes one attempt on this node. Returns `None` if the request must go to the leader, because
@@ -35,7 +38,8 @@ impl<N: Node> Dispatcher<N> {
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> Option<AttemptOutcome> {
         let kind = body.kind();
-        let on_follower = RequestProgress::on_follower(self.records.committer(leader, request));
+        let committer = self.records.committer(leader, request, self.has_format_7());
+        let on_follower = RequestProgress::on_follower(committer);
         let before = std::mem::replace(&mut context.progress, on_follower);
         let result = {
             let attempt = pin!(timeout_at(

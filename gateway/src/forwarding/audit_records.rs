@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
-use crate::forwarding::encoding::{DecodeError, Decoder, encode, encode_with};
+use crate::forwarding::encoding::{DecodeError, Decoder, encode, encode_with, expected};
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::metadata::{Credential, RequestMetadata};
 use crate::node::Node;
@@ -40,6 +40,9 @@ const COLLECTION_TIME_MAX: Duration = Duration::from_millis(2);
 
 /// The records of one caller that share a read set. A message is a list of groups, and its response
 /// has one verdict for each entry, in order.
+///
+/// From state format 7 on, `entries` is empty, and the message ends with the entries of all groups in
+/// the log's encoding. That has no field names, so the leader decodes it much faster.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordGroup {
@@ -53,6 +56,7 @@ struct QueuedRecord {
     credential: Credential,
     source: Option<IpAddr>,
     record: AuditRecord,
+    has_format_7: bool,
     reply: oneshot::Sender<RemoteVerdict>,
 }
 
@@ -69,6 +73,7 @@ pub(crate) struct RecordSender {
 struct RequestCommitter {
     sender: Arc<RecordSender>,
     leader: NodeId,
+    has_format_7: bool,
     credential: Credential,
     source: Option<IpAddr>,
 }
@@ -83,10 +88,17 @@ impl RecordSender {
         self: &Arc<Self>,
         leader: NodeId,
         request: &RequestMetadata,
+        has_format_7: bool,
     ) -> Arc<dyn RemoteCommitter> {
         let credential = request.credential.clone();
         let source = request.source;
-        Arc::new(RequestCommitter { sender: Arc::clone(self), leader, credential, source })
+        Arc::new(RequestCommitter {
+            sender: Arc::clone(self),
+            leader,
+            has_format_7,
+            credential,
+            source,
+        })
     }
 
     fn enqueue(self: &Arc<Self>, leader: NodeId, queued: QueuedRecord) {
@@ -105,13 +117,21 @@ impl RecordSender {
         // Let the requests that can run now add their records first. On an idle node there are none.
         tokio::task::yield_now().await;
         let queued = self.queues().remove(&leader).unwrap_or_default();
-        let (groups, replies) = group_records(queued);
+        let has_format_7 = queued.iter().any(|record| record.has_format_7);
+        let (mut groups, replies) = group_records(queued);
         if groups.is_empty() {
             return;
         }
+        let compact = has_format_7.then(|| {
+            let entries = groups.iter_mut().map(|group| std::mem::take(&mut group.entries));
+            trust::encode(&Vec::from_iter(entries))
+        });
         let message = encode_with(&|encoder| {
             encoder.write(&groups);
             encoder.write(&GUARDS_VERSION);
+            if let Some(compact) = &compact {
+                encoder.binary(compact);
+            }
         });
         let deadline = Instant::now() + REMOTE_COMMIT_TIMEOUT;
         let format = ForwardFormat::AuditRecords;
@@ -145,8 +165,9 @@ fn group_records(
     queued.sort_by(|a, b| (&a.record.read_set, a.source).cmp(&(&b.record.read_set, b.source)));
     let mut groups = Vec::<RecordGroup>::new();
     let mut replies = Vec::with_capacity(queued.len());
-    for QueuedRecord { credential, source, record: AuditRecord { read_set, entry }, reply } in
-        queued
+    for QueuedRecord {
+        credential, source, record: AuditRecord { read_set, entry }, reply, ..
+    } in queued
     {
         let is_same = |group: &&mut RecordGroup| {
             group.read_set == read_set && group.source == source && group.credential == credential
@@ -165,7 +186,9 @@ impl RemoteCommitter for RequestCommitter {
         let (reply, verdict) = oneshot::channel();
         let credential = self.credential.clone();
         let source = self.source;
-        self.sender.enqueue(self.leader, QueuedRecord { credential, source, record, reply });
+        let has_format_7 = self.has_format_7;
+        let queued = QueuedRecord { credential, source, record, has_format_7, reply };
+        self.sender.enqueue(self.leader, queued);
         Box::pin(async { verdict.await.unwrap_or(RemoteVerdict::Unknown) })
     }
 }
@@ -186,11 +209,17 @@ pub async fn serve_audit_records<N: Node>(
     payload: Bytes,
 ) -> Result<Bytes, DecodeError> {
     let mut message = Decoder::new(&payload);
-    let groups: Vec<RecordGroup> = message.read()?;
+    let mut groups: Vec<RecordGroup> = message.read()?;
     if message.read::<u8>().unwrap_or(0) < GUARDS_VERSION {
         // The follower then forwards these requests, so that this node's guards apply to them.
         let count = groups.iter().map(|group| group.entries.len()).sum();
         return Ok(Bytes::from_owner(encode(&vec![RemoteVerdict::Declined; count])));
+    }
+    if let Ok(compact) = message.binary() {
+        let entries: Vec<_> = trust::decode(compact).map_err(|_| expected("audit records"))?;
+        for (group, entries) in groups.iter_mut().zip(entries) {
+            group.entries = entries;
+        }
     }
     let groups = groups.into_iter().map(|group| FollowerRecords {
         credential: group.credential.to_verifiable(),
