@@ -3,8 +3,8 @@ use proptest::prelude::*;
 use x509_parser::parse_x509_certificate;
 
 use super::*;
-use crate::key::Key;
 use crate::key::tests::{Mutation, TempFile, key, keys, known_to_openssl, openssl};
+use crate::key::{Key, SigningInput};
 
 const NAME: &str = r"CN=Müller\, Söhne,OU=a\+b,O=Example,L=Köln,ST=NRW,C=DE,DC=example,emailAddress=me@example.com,serialNumber=42";
 /// A validity period from 2020 to 2060, in Unix seconds.

@@ -124,7 +124,7 @@ impl RecordSender {
         }
         let compact = has_format_7.then(|| {
             let entries = groups.iter_mut().map(|group| std::mem::take(&mut group.entries));
-            trust::encode(&Vec::from_iter(entries))
+            trust::encode(&entries.collect::<Vec<_>>())
         });
         let message = encode_with(&|encoder| {
             encoder.write(&groups);

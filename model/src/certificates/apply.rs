@@ -22,7 +22,7 @@ impl ApplyContext<'_> {
                 self.create_ca(&change.new)?;
             }
             CaChange::RollOverLinkedCa(change) => {
-                self.roll_over(&change.rollover, Some(&change.link))?
+                self.roll_over(&change.rollover, Some(&change.link))?;
             }
             CaChange::SetCaCertificate(change) => {
                 let ca = self.load_ca(&change.ca)?;

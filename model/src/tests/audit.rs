@@ -199,10 +199,9 @@ fn usage_is_counted_atomically_per_request() {
     let uses = Change::from(encrypt_batch(&replica, &[]));
     let near_limit =
         Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
-    replica.records.insert(
-        operations::counters::single_record_key(key.id, Version::FIRST),
-        trust::encode(&near_limit),
-    );
+    replica
+        .records
+        .insert(counters::single_record_key(key.id, Version::FIRST), trust::encode(&near_limit));
     replica.assert_results([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);
     assert_eq!(last(&replica), "encrypt failed limit_reached");
     assert_eq!(

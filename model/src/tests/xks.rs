@@ -69,7 +69,7 @@ fn an_external_key_rotates_at_2_to_the_30_and_stops_at_2_to_the_31() {
         ((1 << 31) - 1, Action::RawEncrypt, "[BoundReached]", true),
     ] {
         let usage = Usage { protected: Count { uses: before, bytes: 0 }, ..Usage::default() };
-        let record = operations::counters::single_record_key(id, Version::FIRST);
+        let record = counters::single_record_key(id, Version::FIRST);
         replica.records.insert(record, trust::encode(&usage));
         replica.assert_results([(encryption(&replica, action), verdict)]);
         let due = view::rotations_due(&replica.records, replica.now, 9).unwrap();

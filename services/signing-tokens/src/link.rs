@@ -139,9 +139,10 @@ impl SigningTokens {
         let message = [b"strongroom link test ".as_slice(), &nonce].concat();
         let algorithm = key.public.algorithm();
         // A token may limit an RSA key to one of the two paddings.
-        let schemes: &[Scheme] = match algorithm.family() {
-            Family::Rsa => &[Scheme::RsaPkcs1Sha256, Scheme::RsaPssSha256],
-            _ => &algorithm.signing_schemes()[..1],
+        let schemes: &[Scheme] = if algorithm.family() == Family::Rsa {
+            &[Scheme::RsaPkcs1Sha256, Scheme::RsaPssSha256]
+        } else {
+            &algorithm.signing_schemes()[..1]
         };
         let mut result = Ok(());
         for scheme in schemes {

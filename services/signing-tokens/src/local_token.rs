@@ -135,10 +135,9 @@ impl LocalToken {
         self.opened().await;
         if self.problem().is_some() {
             self.is_retry_requested.store(true, Ordering::Relaxed);
-            let mut state = self.state.subscribe();
             self.retry_now.notify_one();
-            while self.is_retry_requested.load(Ordering::Relaxed) && state.changed().await.is_ok() {
-            }
+            let has_begun = |_: &State| !self.is_retry_requested.load(Ordering::Relaxed);
+            let _ = self.state.subscribe().wait_for(has_begun).await;
             self.opened().await;
         }
         self.problem().map_or(Ok(()), Err)

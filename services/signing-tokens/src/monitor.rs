@@ -15,9 +15,11 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The leader reads all links at every so many reports.
 const REPORTS_PER_SCAN: usize = 10;
 
+type ProblemReport = Box<dyn Fn(Option<&str>) + Send + Sync>;
+
 impl SigningTokens {
     /// Never returns. `report` regularly gets the problems that an operator must fix, if any.
-    pub async fn run(self, helper: HelperCommand, report: Box<dyn Fn(Option<&str>) + Send + Sync>) {
+    pub async fn run(self, helper: HelperCommand, report: ProblemReport) {
         let Inner { local, members, tokens, .. } = &*self.0;
         let keep_open =
             join_all(tokens.values().map(|token| token.run(&helper, &**members, local)));

@@ -122,7 +122,7 @@ impl Unwrapper {
         key: &PublicKey,
     ) -> Result<WrappedMaterial, Error> {
         self.check()?;
-        let secret = SecretBytes::random(32).map_err(internal)?;
+        let secret = SecretBytes::random(32).map_err(|error| internal(error.into()))?;
         blob::wrap_with(&self.0.slot, epoch, binding, secret, key.raw()).await
     }
 

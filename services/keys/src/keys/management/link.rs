@@ -60,7 +60,8 @@ impl KeyService {
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         check::description(&new.description)?;
         check::labels(new.labels.len())?;
-        self.requests.decide_change::<ChangeKeys, _>(request, |_| Ok(())).await?;
+        // Only an authorized caller may search the token.
+        drop(self.requests.decide_change::<ChangeKeys, _>(request, |_| Ok(())).await?);
         let prepared = self.prepare_link(request, &new.name, &new.source).await?;
         let plain = NewKey {
             description: new.description.clone(),
