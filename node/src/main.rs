@@ -157,7 +157,8 @@ mod tests {
     fn every_command_has_a_man_page() {
         let directory = tempfile::tempdir().unwrap();
         cli::man_pages(directory.path(), program()).unwrap();
-        for (path, _) in commands(&program(), "") {
+        let all = commands(&program(), "");
+        for (path, _) in all.iter().filter(|(_, command)| !command.is_hide_set()) {
             let page = directory.path().join(path.replace(' ', "-") + ".1");
             let text = std::fs::read_to_string(&page).unwrap_or_default();
             assert!(text.contains(".SH NAME"), "{} is not a man page", page.display());

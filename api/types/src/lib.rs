@@ -20,6 +20,8 @@ mod keys;
 mod page;
 mod problem;
 pub mod recipient;
+#[cfg(debug_assertions)]
+mod shared_parsers;
 mod system;
 
 pub use access::access_key::*;

@@ -284,7 +284,9 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
             let complete_len =
                 buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(buffer.drain(..complete_len).as_slice()).lines() {
-                let leaf = serde_json::from_str::<AuditEntry>(line).map_err(CliError::local)?.leaf;
+                let leaf = serde_json::from_slice::<AuditEntry>(line.as_bytes())
+                    .map_err(CliError::local)?
+                    .leaf;
                 // A gap in the record indexes means that records were pruned. Warn only when
                 // streaming the whole log, because a single namespace's records always have gaps.
                 if size.is_some() && leaf.saturating_sub(last) > 1 {

@@ -239,8 +239,8 @@ fn read(file: &Path, wanted: &SettingsStatement) -> Result<SignatureFile, CliErr
 }
 
 fn open(file: &Path) -> Result<(SignatureFile, SettingsStatement), CliError> {
-    let signed: SignatureFile =
-        serde_json::from_str(&kit::read(file)?).map_err(|error| CliError::in_file(file, error))?;
+    let signed: SignatureFile = serde_json::from_slice(kit::read(file)?.as_bytes())
+        .map_err(|error| CliError::in_file(file, error))?;
     let stored =
         trust::decode(&signed.statement.0).map_err(|error| CliError::in_file(file, error))?;
     Ok((signed, stored))

@@ -255,7 +255,7 @@ fn endorsed_digests(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
 impl OperatorChangeFile {
     fn read(file: &Path) -> Result<Self, CliError> {
         let text = kit::read(file)?;
-        serde_json::from_str(&text).map_err(|error| CliError::in_file(file, error))
+        serde_json::from_slice(text.as_bytes()).map_err(|error| CliError::in_file(file, error))
     }
 
     fn write(&self, file: &Path) -> Result<(), CliError> {

@@ -98,8 +98,8 @@ impl TreeReplay {
         let parse_error =
             |error: serde_json::Error| self.leaf_error(format_args!("does not parse: {error}"));
         let (claimed, fields): (AuditEntry, Value) = (
-            serde_json::from_str(line).map_err(parse_error)?,
-            serde_json::from_str(line).map_err(parse_error)?,
+            serde_json::from_slice(line.as_bytes()).map_err(parse_error)?,
+            serde_json::from_slice(line.as_bytes()).map_err(parse_error)?,
         );
         if claimed.leaf != self.tree.size() {
             return Err(self.leaf_error(format_args!(

@@ -47,7 +47,7 @@ impl Erasure {
             node.certify_destruction(&body, |progress| target.show(progress)).await
         };
         let files = target.save(read_from_any_node(client, download).await)?;
-        let CertificateFile { report } = serde_json::from_str(&files.json)
+        let CertificateFile { report } = serde_json::from_slice(files.json.as_bytes())
             .map_err(|error| CliError::in_file(&target.json, error))?;
         let html = target.html.to_string_lossy();
         let json = target.json.to_string_lossy();

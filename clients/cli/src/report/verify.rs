@@ -132,7 +132,8 @@ fn verify(
     let malformed = |error: serde_json::Error| {
         CliError::local(format_args!("{json_name} is not as `{command}` wrote it: {error}"))
     };
-    let ReportFile { report, proof } = serde_json::from_str(&json).map_err(malformed)?;
+    let ReportFile { report, proof } =
+        serde_json::from_slice(json.as_bytes()).map_err(malformed)?;
     let checkpoint = Checkpoint::parse(&proof.checkpoint)
         .ok_or_else(|| CliError::local("the report's checkpoint is malformed"))?;
     let signed_by = cosigners(
@@ -161,7 +162,7 @@ fn verify(
         }
     }
 
-    let content: Content = serde_json::from_str(report.get()).map_err(malformed)?;
+    let content: Content = serde_json::from_slice(report.get().as_bytes()).map_err(malformed)?;
     let mut leaves = BTreeMap::new();
     for entry in content.records.values().flatten().chain([&proof.record]) {
         decode(entry)?;

@@ -29,7 +29,9 @@ struct Node {
 
 impl Records for Node {
     fn get(&self, record: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
-        let id = KeyId(record[1..17].try_into().unwrap());
+        // Only the records of single counters exist, whose keys end with a version.
+        let [_, id @ .., 0, 0, 0, 0] = record else { return Ok(None) };
+        let id = KeyId(id.try_into().unwrap());
         let last = self.last_uses.borrow().get(&id).copied();
         Ok(Some(trust::encode(&Usage { last, ..Usage::default() })))
     }

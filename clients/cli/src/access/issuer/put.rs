@@ -182,7 +182,7 @@ fn unless_default<T: Default + PartialEq>(part: T) -> Option<T> {
 
 fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
     let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
-    serde_json::from_str(&text).map_err(|error| source::read_error(file, error))
+    serde_json::from_slice(text.as_bytes()).map_err(|error| source::read_error(file, error))
 }
 
 fn read_jwk_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
@@ -191,7 +191,7 @@ fn read_jwk_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
         keys: Vec<serde_json::Value>,
     }
     let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
-    let set = serde_json::from_str::<KeySet>(&text).map_err(|error| {
+    let set = serde_json::from_slice::<KeySet>(text.as_bytes()).map_err(|error| {
         let reason =
             if text.contains("-----BEGIN ") { "it is PEM".to_owned() } else { error.to_string() };
         source::read_error(
