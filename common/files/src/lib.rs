@@ -51,9 +51,9 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
     text(read(path)?).map_err(|cause| cause.with_path(path))
 }
 
-/// Like [`read_text`], for a list that grows with a cluster's state. It may have 256 MiB.
+/// Like [`read_text`], for a list that grows with a cluster's state. It may have 1 GiB.
 pub fn read_long_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
-    text(read_up_to(path, 16 * BYTES_MAX)?).map_err(|cause| cause.with_path(path))
+    text(read_up_to(path, 64 * BYTES_MAX)?).map_err(|cause| cause.with_path(path))
 }
 
 fn read_limited(source: impl Read, max: u64) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {

@@ -18,7 +18,7 @@ use crate::machine::{Principal, Record, Records, StateReadError, tables};
 use crate::view;
 
 /// The tables that the list covers, apart from those of rules.
-const TABLES: [u8; 9] = [
+const TABLES: [u8; 10] = [
     tables::TOKEN,
     tables::ACCOUNT,
     tables::BINDING,
@@ -28,6 +28,7 @@ const TABLES: [u8; 9] = [
     tables::CLIENT_CERTIFICATE,
     tables::KEY_GRANT,
     tables::REVOCATION,
+    tables::PUBLIC_KEY_HASH,
 ];
 
 /// The revocations of access that a cluster had made at one time.
@@ -45,6 +46,8 @@ pub struct AccessTombstones {
     pub revoked_certificates: Vec<crate::Revocation>,
     /// The fingerprints of the rules that were in force. Releases before 0.5 do not list them.
     pub rules: Option<BTreeSet<String>>,
+    /// The private keys that may be linked only with the operators' consent.
+    pub public_key_hashes: Vec<[u8; 32]>,
 }
 
 /// Examines up to `limit` records whose storage keys follow `after`. Also returns the value of
@@ -91,6 +94,9 @@ impl AccessTombstones {
             }
             table if RULE_TABLES.contains(&table) => {
                 self.rules.get_or_insert_default().extend(rule_fingerprints::of_record(record)?);
+            }
+            tables::PUBLIC_KEY_HASH => {
+                self.public_key_hashes.push(key[1..].try_into().map_err(|_| malformed())?);
             }
             tables::REVOCATION => self.revoked_certificates.push(parse(key, value)?),
             tables::TOKEN if !survives_restore(records, &parse(key, value)?, self.at)? => {}

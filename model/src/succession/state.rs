@@ -136,10 +136,6 @@ pub struct Tombstone {
     /// disable the version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_import: bool,
-    /// The hashes of the public keys of a linked key, so that a restore from before the link does not
-    /// allow linking them again.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub linked_keys: Vec<[u8; 32]>,
 }
 
 /// Identifies the material of a key version. The version number is not enough, because clusters of

@@ -21,11 +21,11 @@ impl ApplyContext<'_> {
         tombstones: &Tombstones,
         origin: ListOrigin,
     ) -> Result<Vec<SuccessionNote>, ApplyError> {
+        for hash in tombstones.access.iter().flat_map(|access| &access.public_key_hashes) {
+            self.record_public_key_hash(hash)?;
+        }
         let mut notes = Vec::new();
         for tombstone in &tombstones.list {
-            for hash in &tombstone.linked_keys {
-                self.record_public_key_hash(hash)?;
-            }
             // A key that was created after the backup is missing. The cluster's internal keys are
             // skipped, because the backup lacks their replacements, such as the key of a new CA.
             let key = view::key_by_id(&self.draft, tombstone.key)?;

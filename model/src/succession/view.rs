@@ -30,7 +30,6 @@ pub fn tombstones(
     for (record, bytes) in &page {
         let key: Key = parse(record, bytes)?;
         let versions = keys::view::versions(records, key.id, None, usize::MAX)?;
-        let first = tombstones.len();
         let whole_key = tombstone(key.id, key.state, &key.lifecycle.phase);
         if key.state.destroyed_at().is_some() {
             let material = versions.iter().map(MaterialId::of).collect();
@@ -38,12 +37,6 @@ pub fn tombstones(
         } else {
             tombstones.extend(whole_key);
             tombstones.extend(versions.iter().filter_map(|stored| version_tombstone(&key, stored)));
-        }
-        if let Some(tombstone) = tombstones.get_mut(first).filter(|_| key.traits.is_linked()) {
-            for stored in &versions {
-                let link = crate::view::key_link(records, key.id, stored.version)?;
-                tombstone.linked_keys.extend(link.map(|link| link.public_key_hash));
-            }
         }
         last = Some((key.namespace, key.name));
     }
@@ -91,6 +84,5 @@ fn tombstone(key: KeyId, state: KeyState, phase: &Phase) -> Option<Tombstone> {
         destroyed_at: state.destroyed_at(),
         material: Vec::new(),
         awaits_import: false,
-        linked_keys: Vec::new(),
     })
 }

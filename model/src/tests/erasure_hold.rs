@@ -38,8 +38,8 @@ pub(super) fn in_old_form(mut list: Tombstones) -> Tombstones {
     list.list.retain(|tombstone| !tombstone.awaits_import);
     for tombstone in &mut list.list {
         tombstone.material.clear();
-        tombstone.linked_keys.clear();
     }
+    list.access.iter_mut().for_each(|access| access.public_key_hashes.clear());
     list
 }
 

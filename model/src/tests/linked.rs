@@ -389,6 +389,7 @@ fn a_restore_keeps_links_and_hashes() {
 #[test]
 fn a_tombstone_list_keeps_the_hashes_that_an_older_backup_lacks() {
     let revocations: [fn(&mut Replica); _] = [
+        |_| {},
         |live| destroy(live, "l"),
         |live| drop(live.expect_ok(disable("l"))),
         |live| drop(live.expect_ok(step("l", Some(V1), LifecycleStep::Disable))),

@@ -376,7 +376,7 @@ impl History {
         wait(&mut replica, MINUTE);
         let mut linked = backup.linked.clone();
         if let Some(list) = list.filter(|list| !list.is_old_form) {
-            linked.extend(list.source.linked.intersection(&(&list.revoked | &list.erased)));
+            linked.extend(&list.source.linked);
         }
         for number in &linked {
             assert!(needs_consent(&replica, *number), "{number} can be linked again");

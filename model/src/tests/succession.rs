@@ -28,7 +28,6 @@ fn tombstone(name: &str, version: Option<Version>, forbidden: TombstoneState) ->
         destroyed_at: None,
         material: Vec::new(),
         awaits_import: false,
-        linked_keys: Vec::new(),
     }
 }
 

@@ -81,6 +81,7 @@ fn tombstones(replica: &Replica, page_size: usize) -> AccessTombstones {
         all.valid.extend(page.valid);
         all.revoked_principals.extend(page.revoked_principals);
         all.denied_credentials.extend(page.denied_credentials);
+        all.public_key_hashes.extend(page.public_key_hashes);
         all.rules.as_mut().unwrap().extend(page.rules.unwrap());
     }
     all

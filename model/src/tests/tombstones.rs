@@ -61,7 +61,6 @@ fn tombstones_list_exactly_the_unusable_keys() {
             destroyed_at,
             material: Vec::from_iter(material),
             awaits_import: false,
-            linked_keys: Vec::new(),
         }
     };
     let expected = [

@@ -86,11 +86,6 @@ fn parse_tombstone(tombstone: &wire::Tombstone) -> Option<Tombstone> {
         destroyed_at: tombstone.destroyed_at.map(|at| Time(at.0)),
         material: tombstone.material.iter().map(parse_material).collect::<Option<_>>()?,
         awaits_import: tombstone.awaits_import,
-        linked_keys: tombstone
-            .linked_keys
-            .iter()
-            .map(|hash| FromHex::from_hex(hash).ok())
-            .collect::<Option<_>>()?,
     })
 }
 
@@ -146,12 +141,14 @@ fn parse_access(list: &wire::AccessTombstones) -> Option<AccessTombstones> {
             sequence: 0,
         })
     });
+    let hashes = list.public_key_hashes.iter().map(FromHex::from_hex);
     Some(AccessTombstones {
         at: Time(list.at.0),
         valid: list.valid.iter().map(FromHex::from_hex).collect::<Result<_, _>>().ok()?,
         revoked_principals: revoked.collect::<Option<_>>()?,
         denied_credentials: denied.collect::<Option<_>>()?,
         revoked_certificates: certificates.collect::<Option<_>>()?,
+        public_key_hashes: hashes.collect::<Result<_, _>>().ok()?,
         rules: list.rules.clone().map(FromIterator::from_iter),
     })
 }

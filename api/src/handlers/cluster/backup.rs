@@ -90,7 +90,6 @@ fn to_response(tombstone: &Tombstone) -> wire::Tombstone {
         still_processes: tombstone.still_processes,
         material: tombstone.material.iter().map(render_material).collect(),
         awaits_import: tombstone.awaits_import,
-        linked_keys: tombstone.linked_keys.iter().map(hex::encode).collect(),
     }
 }
 

@@ -166,10 +166,6 @@ pub struct Tombstone {
     /// True if the version's imported material was deleted. The `state` field then says `disabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_import: bool,
-    /// For a linked key, the hashes of its public keys, each as 64 hexadecimal digits. After a
-    /// restore, linking one of them again needs the operators' signatures.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub linked_keys: Vec<String>,
 }
 
 /// Identifies the material of one key version. Version numbers can repeat after a restore.

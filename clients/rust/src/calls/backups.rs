@@ -25,6 +25,7 @@ impl Client {
             all.revoked_principals.extend(page.revoked_principals);
             all.refused_credentials.extend(page.refused_credentials);
             all.revoked_certificates.extend(page.revoked_certificates);
+            all.public_key_hashes.extend(page.public_key_hashes);
             // The rules are complete only if every page has them.
             all.rules = all.rules.zip(page.rules).map(|(mut rules, more)| {
                 rules.extend(more);

@@ -85,6 +85,10 @@ pub struct AccessTombstones {
     /// force, each as `KIND:HASH`. Absent if a node of a release before 0.5 answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<String>>,
+    /// The hashes of the public keys of all private keys that the cluster has or once had, each as 64
+    /// hexadecimal digits. After a restore, linking one of them needs the operators' signatures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub public_key_hashes: Vec<String>,
     /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,

@@ -88,6 +88,7 @@ impl AccessService {
                 revoked_principals: revoked.collect(),
                 refused_credentials: refused.collect(),
                 revoked_certificates: list.revoked_certificates.iter().map(certificate).collect(),
+                public_key_hashes: list.public_key_hashes.iter().map(hex::encode).collect(),
                 rules: list.rules.map(Vec::from_iter),
                 next_page_token: next.map(hex::encode),
             })
