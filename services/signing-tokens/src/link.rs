@@ -67,6 +67,10 @@ impl SigningTokens {
             let message = format!("`public_key_hash` differs from that of the object, {actual}");
             return Err(Error::invalid_field("public_key_hash", message));
         }
+        // An approval must not carry over to another key that has since got this label or id.
+        if let Some(digest) = &mut request.progress.approval.request_digest {
+            *digest = crypto::sha256(&[*digest, link.public_key_hash].concat());
+        }
         let consent_expires_at = match &source.consent {
             Some(consent) => Some(self.check_consent(request, name, &link, consent)?),
             None => None,

@@ -12,6 +12,7 @@ use super::{
     P256, TOKEN, assert_refused, assert_unavailable, link, link_command, sign, start_sharing,
     start_with, token_with,
 };
+use crate::e2e::approvals::{approve, execute, held, signed_token};
 use crate::e2e::operations::restore::side_effects::{new_recipient, restore};
 use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::keys::{HELLO, get, post};
@@ -142,12 +143,13 @@ async fn a_nodes_own_keys_cannot_be_linked() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_keeps_the_link_and_checks_the_object() {
-    let token = token_with(&[(P256, "code"), (P256, "later")]);
+    let token = token_with(&[(P256, "code"), (P256, "later"), (P256, "live")]);
     let mut cluster = start_sharing(&token, 1).await;
     link(&cluster, "code");
     let before = link_of(&cluster, "code").await;
     run_cli(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
     link(&cluster, "later");
+    link(&cluster, "live");
     destroy(&cluster, "later").await;
     let operator = cluster.operator_key.display().to_string();
     run_cli(&cluster, &format!("backup tombstones --operator-key {operator} --out list"), 0);
@@ -156,20 +158,47 @@ async fn a_restore_keeps_the_link_and_checks_the_object() {
     cluster.await_signing_token(0, true).await;
     assert_eq!(link_of(&cluster, "code").await, before);
     sign(&cluster.client(), "code").await.unwrap();
-    for object in ["code", "later"] {
+    for object in ["code", "later", "live"] {
         assert_refused(&cluster, &link_command("again", object), NEEDS_OPERATORS);
     }
 
-    // The token's owner replaces the object with another key of the same label and id.
+    replace_object(&token);
+    assert_unavailable(&cluster, "code").await;
+    restore(&mut cluster, "").await;
+    cluster.await_signing_token(0, true).await;
+    let expected = "no longer the key that was linked";
+    let is_reported = async || run_cli(&cluster, "status", 0).contains(expected);
+    eventually("`status` reports the key before it is used", is_reported).await;
+    let reason = assert_unavailable(&cluster, "code").await;
+    assert!(reason.contains(expected), "{reason}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_approval_covers_one_private_key() {
+    let token = token_with(&[(P256, "code")]);
+    let cluster = start_sharing(&token, 1).await;
+    let [ann, bob] =
+        ["ann", "bob"].map(|name| signed_token(&cluster, &format!(" --administrator {name}")));
+    run_cli(&cluster, "approval-rule put imports --operation import_key --approvals 1", 0);
+    let body = json!({"link": {"token": TOKEN, "object": "code"}});
+    let first = held(ann.send("POST /v1/keys/code/link", body.clone()).await);
+    approve(&bob, &first).await.ok();
+
+    replace_object(&token);
+    execute(&ann, &first).await.assert_code("invalid_argument");
+    let second = held(ann.send("POST /v1/keys/code/link", body).await);
+    assert_ne!(second["id"], first["id"]);
+    approve(&bob, &second).await.ok();
+    execute(&ann, &second).await.ok();
+    sign(&cluster.client(), "code").await.unwrap();
+}
+
+/// Replaces the token's first key with another key of the same label and id.
+fn replace_object(token: &SigningToken) {
     for class in ["privkey", "pubkey"] {
         run(token.pkcs11_tool().args(["--delete-object", "--type", class, "--id", "01"]));
     }
     token.generate(P256, "code", "01").unwrap();
-    assert_unavailable(&cluster, "code").await;
-    restore(&mut cluster, "").await;
-    cluster.await_signing_token(0, true).await;
-    let reason = assert_unavailable(&cluster, "code").await;
-    assert!(reason.contains("no longer the key that was linked"), "{reason}");
 }
 
 async fn link_of(cluster: &DevCluster, name: &str) -> Value {
