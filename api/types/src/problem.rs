@@ -167,7 +167,7 @@ impl Code {
             Self::RateLimited => (429, "Too many requests"),
             Self::Internal => (500, "Internal error"),
             Self::NoLeader => (503, "No leader answered in time"),
-            Self::HsmUnavailable => (503, "The leader has no healthy HSM slot"),
+            Self::HsmUnavailable => (503, "No healthy HSM slot or signing token"),
             Self::StorageFull => (503, "The storage is full"),
             Self::IssuerUnavailable => (503, "The issuer cannot check the credential"),
             Self::NotBackedUp => (503, "The key material is not backed up yet"),

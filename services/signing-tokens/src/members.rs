@@ -76,3 +76,32 @@ pub(crate) async fn statuses(
     let ask = |node| async move { Some((node, send(members, node, message, deadline).await?)) };
     join_all(members.others().into_iter().map(ask)).await.into_iter().flatten().collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use golden::{Codec, Decoded, Suite};
+
+    use super::*;
+
+    struct Postcard;
+
+    impl Codec for Postcard {
+        fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+            trust::encode(value)
+        }
+
+        fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T> {
+            Ok(trust::decode(bytes)?)
+        }
+    }
+
+    #[test]
+    fn signing_messages_match_the_golden_file() {
+        let mut suite = Suite::<Postcard>::default();
+        suite.bytes("prefix", &[SIGNING_MESSAGE_PREFIX]);
+        suite.message::<Message>("request");
+        suite.message::<Option<TokenStatus>>("status.response");
+        suite.message::<CallOutcome>("call.response");
+        suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
+    }
+}

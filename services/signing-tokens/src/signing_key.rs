@@ -45,12 +45,16 @@ impl LinkedKey {
         let failure = match self.tokens.call(call, &verify, self.deadline).await {
             Ok((Reply::Signed(signature), is_relayed)) => {
                 SIGNATURES.of(&[if is_relayed { "relayed" } else { "local" }]).inc();
+                self.tokens.0.missing_keys.record(&self.link, None);
                 return Ok(signature);
             }
             Ok(_) => return Err(Error::Internal("a token's reply is not a signature".into())),
             Err(failure) => failure,
         };
         SIGNATURES.of(&["failed"]).inc();
+        if let Some(CallError::Missing(reason)) = &failure {
+            self.tokens.0.missing_keys.record(&self.link, Some(reason));
+        }
         let unconfigured =
             || Error::SigningTokenUnavailable(format!("no node has `[signing_tokens.{token}]`"));
         Err(failure.map_or_else(unconfigured, |error| token_error(token, &error)))

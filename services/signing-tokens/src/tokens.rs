@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::local_token::{LocalToken, TokenSettings};
 use crate::members::{self, CallOutcome, Members, Message, TokenCall};
+use crate::monitor::MissingKeys;
 
 /// A member that takes longer is skipped, so that the request has time for the next one.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -27,6 +28,7 @@ pub(crate) struct Inner {
     pub(crate) tokens: BTreeMap<Name, LocalToken>,
     /// For each token, the member that last served a call for this node.
     last_relays: Mutex<BTreeMap<Name, NodeId>>,
+    pub(crate) missing_keys: MissingKeys,
 }
 
 /// Checks a token's reply.
@@ -36,7 +38,13 @@ impl SigningTokens {
     pub fn new(local: LocalState, members: Arc<dyn Members>, tokens: Vec<TokenSettings>) -> Self {
         let tokens = tokens.into_iter().map(|token| (token.name.clone(), LocalToken::new(token)));
         let tokens = tokens.collect();
-        Self(OpaqueArc::new(Inner { local, members, tokens, last_relays: Mutex::default() }))
+        Self(OpaqueArc::new(Inner {
+            local,
+            members,
+            tokens,
+            last_relays: Mutex::default(),
+            missing_keys: MissingKeys::default(),
+        }))
     }
 
     /// Tries each failed token once more, even with a PIN that it has rejected.

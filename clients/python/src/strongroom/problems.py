@@ -290,7 +290,7 @@ class NoLeader(Problem):
 
 
 class HsmUnavailable(Problem):
-    """503: the leader has no healthy HSM slot."""
+    """503: no healthy HSM slot or signing token."""
 
     code = "hsm_unavailable"
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
+use std::time::{Duration, Instant};
 
 use crypto::key::{TokenInput, TokenMechanism};
 use crypto::x509::Chain;
@@ -22,13 +23,15 @@ use crate::spki;
 
 /// Labels and ids go into audit records.
 const NAME_BYTES_MAX: usize = 256;
+/// How soon a session notices that a key has got another id or label.
+const HANDLE_LIFETIME: Duration = Duration::from_secs(10);
 
 pub(super) struct SigningSession<'a> {
     raw: Raw,
     token: &'a TokenInfo,
     allowed_labels: Option<&'a [String]>,
     /// The keys whose label and public key have been checked, by their name and public key.
-    handles: HashMap<(ObjectName, Vec<u8>), ObjectHandle>,
+    handles: HashMap<(ObjectName, Vec<u8>), (ObjectHandle, Instant)>,
 }
 
 /// A private key that may be used.
@@ -109,7 +112,9 @@ impl<'a> SigningSession<'a> {
     ) -> Result<Vec<u8>, CallError> {
         let mechanism = mechanism(input.mechanism)?;
         let cache_key = (name.clone(), spki.to_vec());
-        if let Some(handle) = self.handles.get(&cache_key) {
+        if let Some((handle, found_at)) = self.handles.get(&cache_key)
+            && found_at.elapsed() < HANDLE_LIFETIME
+        {
             match self.raw.sign(&mechanism, *handle, &input.data) {
                 Err(error) if is_stale(&error) => self.handles.remove(&cache_key),
                 result => return result.map_err(call_error),
@@ -120,7 +125,7 @@ impl<'a> SigningSession<'a> {
             let reason = format!("the object {:?} is no longer the key that was linked", key.label);
             return Err(CallError::Missing(reason));
         }
-        self.handles.insert(cache_key, key.handle);
+        self.handles.insert(cache_key, (key.handle, Instant::now()));
         self.raw.sign(&mechanism, key.handle, &input.data).map_err(call_error)
     }
 
