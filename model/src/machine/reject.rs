@@ -100,7 +100,7 @@ impl Reject {
     /// The rejection of any other way to give a linked key a version.
     pub fn linked_key_rotation() -> Self {
         let message = "the cluster cannot create material for a linked key: link an object with \
-                       `key link`, or with `--token` for a CA";
+                       `key link --new-version`, or with `--token` for a CA";
         Self::UnsupportedForKey(message.into())
     }
 

@@ -8,7 +8,7 @@ mod management;
 mod objects;
 mod operations;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use model::Key;
 use model_types::{KeyName, Right, Scope};
@@ -64,7 +64,7 @@ pub struct KeyService {
     index: Arc<KeyIndex>,
     decrypt_failures: Arc<DecryptFailures>,
     signing_tokens: Option<SigningTokens>,
-    public_key_scan: Arc<OnceLock<management::link::PublicKeyScan>>,
+    public_key_scan: Arc<Mutex<Option<management::link::PublicKeyScan>>>,
 }
 
 impl KeyService {

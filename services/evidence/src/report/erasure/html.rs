@@ -64,8 +64,8 @@ fn link_summary(Certificate { key, links, backups, .. }: &Certificate) -> Vec<St
     )];
     for link in links {
         sentences.push(format!(
-            "The private key of version {} remains in the signing token {} (serial number {}), as \
-             the object {:?}, until you destroy it with the device's own tools.",
+            "Unless the device's own tools have destroyed it, the private key of version {} remains \
+             in the signing token {} (serial number {}). It was linked as the object {:?}.",
             link.version, link.token, link.device_serial, link.object
         ));
     }

@@ -1,7 +1,7 @@
 //! Links private keys that stay in a signing token, as new keys or new versions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
@@ -170,7 +170,9 @@ impl KeyService {
                 .boxed()
                 .shared()
         };
-        self.public_key_scan.get_or_init(start).clone()
+        let mut scan = self.public_key_scan.lock().unwrap_or_else(PoisonError::into_inner);
+        scan.take_if(|scan| scan.peek().is_some_and(Result::is_err));
+        scan.get_or_insert_with(start).clone()
     }
 }
 

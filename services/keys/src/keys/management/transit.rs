@@ -260,6 +260,9 @@ impl TransitConfig {
             _ if self.must_be_exportable && export_limit != Export::Plaintext => {
                 "exportable can only be set when the key is created".into()
             }
+            _ if self.allows_backup && key.traits.is_linked() => {
+                "a linked key cannot be backed up: its private key stays in the token".into()
+            }
             Some(_) | None => String::new(),
         };
         if !problem.is_empty() {
