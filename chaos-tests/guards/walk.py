@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import generators
 from protocols import Native, Prepared, routes
-from world import MATERIAL, PLAINTEXT, SIGNING_TOKEN, Caller, World, in_days
+from world import MATERIAL, PLAINTEXT, SIGNING_DEVICE, Caller, World, in_days
 
 SEED = int(os.environ.get("GUARDS_SEED", random.randrange(2**32)))
 CREDENTIALS = ["token", "secret", "secret_access_key", "private_key", "hmac_key"]
@@ -74,7 +74,7 @@ class Walk(World):
     """A world in which one caller tries everything. A cluster can have only one, because its name is fixed."""
 
     def __init__(self):
-        super().__init__(SIGNING_TOKEN)
+        super().__init__(SIGNING_DEVICE)
         self.actor = Caller(self, ["admin", "officer", "user"])
         self.add_policy("permit", self.actor, "export_keys")
         root = self.root.send("show_self").json["principal"].split(":")[1]

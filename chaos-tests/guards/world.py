@@ -27,7 +27,7 @@ IV = bytes(range(16))
 DAY = 86_400
 ROOT_TOKEN = os.environ["STRONGROOM_TOKEN"]
 # `tests/e2e/guards.rs` prepares the signing token, and lets only the namespace of this name use it.
-SIGNING_TOKEN = "guards"
+SIGNING_DEVICE = "guards"
 UNLINKED_OBJECTS = itertools.count()
 ALGORITHMS = {
     "rsa": {"algorithm": "rsa-2048", "purpose": "encrypt_decrypt"},
@@ -48,7 +48,7 @@ def unique(prefix):
 
 def new_link():
     """The `link` of a request, for a P-256 object that no request has named yet."""
-    return {"link": {"token": SIGNING_TOKEN, "object": f"object-{next(UNLINKED_OBJECTS)}"}}
+    return {"link": {"token": SIGNING_DEVICE, "object": f"object-{next(UNLINKED_OBJECTS)}"}}
 
 
 def in_days(days):

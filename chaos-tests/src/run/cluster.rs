@@ -54,7 +54,7 @@ pub struct Cluster {
     pub(super) description: ClusterDescription,
     destination: Option<Destination>,
     /// If the scenario needs a signing token: the token, or why it could not be created.
-    signing_token: Option<Result<SigningToken, String>>,
+    signing_token: Option<Result<SigningToken, RunError>>,
     preload: OsString,
     arbiter_search: Option<Arc<ArbiterSearch>>,
     /// Why the nodes have no file systems of their own, if the scenario needs them.
@@ -101,10 +101,7 @@ impl Cluster {
             nodes.push(ManagedNode::new(node.clone(), binary, &options.out)?);
         }
         let needs_signing_token = faults.iter().any(|fault| fault.kind.needs_signing_token());
-        let signing_token = needs_signing_token.then(|| {
-            share_signing_token(&nodes)
-                .map_err(|error| format!("needs SoftHSM 2 and OpenSC: {error}"))
-        });
+        let signing_token = needs_signing_token.then(|| share_signing_token(&nodes));
         if let Some(zone) = &shape.arbiter {
             let arbiter =
                 sites::configure_arbiter(nodes.len(), zone, routes[nodes.len()], folder.path())?;
@@ -148,10 +145,10 @@ impl Cluster {
 
     /// Fails if the machine, the binary or the size of the cluster does not allow this fault.
     pub(super) fn check_supported(&self, kind: FaultKind) -> Result<(), RunError> {
-        if let Some(Err(reason)) = &self.signing_token
+        if let Some(Err(error)) = &self.signing_token
             && kind.needs_signing_token()
         {
-            return Err(RunError::Unsupported(reason.clone()));
+            return Err(RunError::Unsupported(format!("needs SoftHSM 2 and OpenSC: {error}")));
         }
         let reason = match &self.loop_device_error {
             Some(error) if kind.needs_loop_device() => error,

@@ -40,7 +40,7 @@ pub(super) async fn handle_requests(
                 let signing_tokens = signing_tokens.clone();
                 tokio::spawn(async move {
                     let own = slot.retry_pin().await;
-                    let signing = signing_tokens.retry_pins().await.map_err(hsm::HsmError::Device);
+                    let signing = signing_tokens.retry_pins().await;
                     let _ = reply.send(own.and(signing).map_err(AdminError::from));
                 });
             }

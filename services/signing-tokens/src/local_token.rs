@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use hsm::HsmError;
 use hsm::signing::{Call, CallError, LogIn, OpenFailure, PinFingerprint, Reply, Setup};
 use model_types::{Name, Namespace};
 use pipeline::LocalState;
@@ -131,7 +132,7 @@ impl LocalToken {
     }
 
     /// Unless the token works, opens it now, even with a PIN that it has rejected.
-    pub(crate) async fn retry_pin(&self) -> Result<(), String> {
+    pub(crate) async fn retry_pin(&self) -> Result<(), HsmError> {
         self.opened().await;
         if self.problem().is_some() {
             self.is_retry_requested.store(true, Ordering::Relaxed);
@@ -140,7 +141,8 @@ impl LocalToken {
             let _ = self.state.subscribe().wait_for(has_begun).await;
             self.opened().await;
         }
-        self.problem().map_or(Ok(()), Err)
+        let Some(problem) = self.problem() else { return Ok(()) };
+        Err(HsmError::Device(format!("the signing token {}: {problem}", self.settings.name)))
     }
 
     /// Waits until the current attempt to open the token has ended.

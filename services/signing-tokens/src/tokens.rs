@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hsm::HsmError;
 use hsm::signing::{CallError, Reply};
 use model_types::{Name, NodeId};
 use opaque_arc::OpaqueArc;
@@ -48,11 +49,10 @@ impl SigningTokens {
     }
 
     /// Tries each failed token once more, even with a PIN that it has rejected.
-    pub async fn retry_pins(&self) -> Result<(), String> {
+    pub async fn retry_pins(&self) -> Result<(), HsmError> {
         let mut result = Ok(());
-        for (name, token) in &self.0.tokens {
-            let retried = token.retry_pin().await;
-            result = result.and(retried.map_err(|why| format!("the signing token {name}: {why}")));
+        for token in self.0.tokens.values() {
+            result = result.and(token.retry_pin().await);
         }
         result
     }

@@ -101,7 +101,8 @@ fn start_session(shared: &Arc<Shared>, slot: Slot) -> Result<(), OpenError> {
         };
         let mut session = SigningSession::new(raw, &shared.token, shared.setup.objects.as_deref());
         let checked = session.check();
-        let _ = report.send(checked.map_err(|reason| OpenError::Unusable { reason }));
+        let _ =
+            report.send(checked.map_err(|error| OpenError::Unusable { reason: error.to_string() }));
         loop {
             let Ok((number, call)) = lock(&shared.calls).recv() else { return };
             let _call = library.call();

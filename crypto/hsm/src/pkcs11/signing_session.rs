@@ -53,30 +53,33 @@ impl<'a> SigningSession<'a> {
     pub(super) fn run(&mut self, call: &Call) -> Result<Reply, CallError> {
         let result = match call {
             Call::Check => {
-                return self.check().map(|()| Reply::Healthy).map_err(CallError::TokenFailed);
+                return self.check().map(|()| Reply::Healthy);
             }
             Call::Find(name) => self.describe(name).map(|found| Reply::Found(found.into())),
             Call::Sign { object, spki, input } => self.sign(object, spki, input).map(Reply::Signed),
         };
         // A failed token often looks like one that lacks a key.
         if let Err(CallError::Missing(_) | CallError::Failed(_)) = result {
-            self.check().map_err(CallError::TokenFailed)?;
+            self.check()?;
         }
         result
     }
 
     /// Fails unless the session is logged in and sees a private key. A token whose storage is gone
     /// may list no objects, and report no error.
-    pub(super) fn check(&self) -> Result<(), String> {
-        let state = self.raw.get_session_info().map_err(|error| describe(&error))?.session_state();
+    pub(super) fn check(&self) -> Result<(), CallError> {
+        let failed = |error| CallError::TokenFailed(describe(&error));
+        let state = self.raw.get_session_info().map_err(failed)?.session_state();
         if !matches!(state, SessionState::RoUser | SessionState::RwUser) {
-            return Err("the token has ended the login".into());
+            return Err(CallError::TokenFailed("the token has ended the login".into()));
         }
         let template = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Token(true)];
         let keys = self.raw.iter_objects_with_cache_size(&template, NonZeroUsize::MIN);
         let first = keys.and_then(|mut keys| keys.next().transpose());
-        let first = first.map_err(|error| describe(&error))?;
-        first.map(drop).ok_or_else(|| "the token shows no private key".into())
+        let first = first.map_err(failed)?;
+        first
+            .map(drop)
+            .ok_or_else(|| CallError::TokenFailed("the token shows no private key".into()))
     }
 
     fn describe(&self, name: &ObjectName) -> Result<FoundKey, CallError> {
