@@ -15,7 +15,7 @@ pub struct Signatures {
     pub verified: usize,
     /// The requests that were rightly rejected, because their key was disabled.
     pub denied: usize,
-    /// The call and the return of each success of the key that is never disabled.
+    /// The start and end time of each successful request to the linked key that stays enabled.
     pub successes: Vec<Range<Nanos>>,
     violations: Vec<Violation>,
 }

@@ -1,4 +1,4 @@
-//! The calls to a helper process that is logged in to its token.
+//! Sends calls to the child process that runs a token's PKCS#11 module, and receives its replies.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -35,7 +35,7 @@ struct Certificate {
     /// Whether the key was linked. The cluster has then erased no private key, and `nodes` and
     /// `backups` concern only the links.
     unlinked_only: bool,
-    /// Where the private keys of a linked key remain.
+    /// For a linked key, the token objects that still hold its private keys.
     links: Vec<ReportLink>,
     /// `None` if the request was made after the backup from which the cluster was restored, or
     /// before keys had a history.
