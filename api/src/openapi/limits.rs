@@ -12,7 +12,7 @@ use model_types::limits::{
     MIGRATED_VERSIONS_MAX, NAMESPACE_POLICIES_MAX, OPERATOR_REASON_MAX, PAGE_SIZE_MAX,
     PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX,
     ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX, SUBJECT_MAX, SUBJECT_NAME_MAX,
-    TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
+    TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, TOKEN_OBJECT_MAX, WITNESSES_MAX,
 };
 use model_types::{
     Algorithm, KeyName, Name, NodeName, Origin, PROFILE_ENTRIES_MAX, Right, RightGroup, Scheme,
@@ -40,8 +40,6 @@ const LONG_ID: &str = "^[0-9a-f]{64}$";
 /// The maximum number of entries in each list of an identity provider's configuration, such as its
 /// JWT audiences or OAuth scopes.
 const ISSUER_LIST_MAX: usize = 16;
-/// The maximum number of bytes in the label or the id of an object in a signing token.
-const TOKEN_OBJECT_MAX: usize = 256;
 
 /// The constraints that apply to a named schema as a whole.
 pub(super) fn for_schema(name: &str) -> Option<Value> {

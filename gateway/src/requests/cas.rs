@@ -23,7 +23,7 @@ requests! {
         link: Option<Box<LinkSource>>,
     } -> ChangeResponse<messages::CertificateAuthority>,
         on new_ca_attributes(&request.new),
-        services.certificates.create_ca_with(context, &request.new, request.link.as_deref());
+        services.certificates.create_ca(context, &request.new, request.link.as_deref());
 
     /// Lists the CAs of a namespace.
     ListCas { page: Page } -> ListPage<messages::CertificateAuthority>,

@@ -207,10 +207,7 @@ impl ApplyContext<'_> {
             (true, true) if key.traits == KeyTraits::LINKED => Ok(()),
             (false, false) => Ok(()),
             (true, _) => Err(Reject::linked_key_rotation().into()),
-            (false, true) => {
-                let message = "only a key whose `origin` is linked can get a linked version";
-                Err(Reject::UnsupportedForKey(message.into()).into())
-            }
+            (false, true) => Err(Reject::link_to_unlinked_key().into()),
         }
     }
 

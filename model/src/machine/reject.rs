@@ -104,6 +104,12 @@ impl Reject {
         Self::UnsupportedForKey(message.into())
     }
 
+    /// The rejection of a linked version for a key that holds its own material.
+    pub fn link_to_unlinked_key() -> Self {
+        let message = "only a key whose `origin` is linked can get a linked version";
+        Self::UnsupportedForKey(message.into())
+    }
+
     /// Returns the outcome that the audit log records for this rejection. It is `Superseded` if the
     /// command conflicted with a concurrent change and will be retried.
     pub(crate) fn outcome(&self) -> merkle_log::Outcome {

@@ -65,6 +65,9 @@ pub const JOIN_TOKEN_USES_MAX: u32 = 1_000;
 pub const BACKUP_RECIPIENTS_MAX: usize = 64;
 /// The maximum size of a token's name, in bytes.
 pub const TOKEN_NAME_MAX: usize = 128;
+/// The maximum size in bytes of the label or the id of an object in a signing token. Both go into
+/// audit records.
+pub const TOKEN_OBJECT_MAX: usize = 256;
 /// The maximum length in bytes of the file name in a backup's record.
 pub const BACKUP_FILE_NAME_MAX: usize = 255;
 /// The maximum length in bytes of the reason why a restore drill failed.

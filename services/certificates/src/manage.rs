@@ -34,16 +34,8 @@ const INTERMEDIATE_TTL: Span = Span::from_hours(24 * 1_825);
 const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
 
 impl CertificateService {
-    pub async fn create_ca(
-        &self,
-        request: &mut RequestContext,
-        new: &messages::CreateCa,
-    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
-        self.create_ca_with(request, new, None).await
-    }
-
     /// Creates a CA whose key is generated or, with `source`, stays in a signing token.
-    pub async fn create_ca_with(
+    pub async fn create_ca(
         &self,
         request: &mut RequestContext,
         new: &messages::CreateCa,

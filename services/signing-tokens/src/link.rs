@@ -3,6 +3,7 @@
 use crypto::key::PublicKey;
 use hsm::signing::{Call, CallError, Claims, FoundKey, ObjectName, Reply};
 use model::{DeviceClaims, KeyLink, Records, view};
+use model_types::limits::TOKEN_OBJECT_MAX;
 use model_types::{Encoding, Family, KeyName, Name, Scheme, Time};
 use pipeline::{Error, OperatorConsent, RequestContext};
 use serde::{Deserialize, Serialize};
@@ -11,8 +12,6 @@ use trust::{MemberStatement, SafeguardOverride, SettingsStatement};
 use crate::members::TokenCall;
 use crate::signing_key::token_error;
 use crate::{LinkedKey, SigningTokens};
-
-const NAME_BYTES_MAX: usize = 256;
 
 /// A private key that a caller wants to link.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -93,8 +92,8 @@ impl SigningTokens {
                 ("object", label.len(), ObjectName { id: Vec::new(), label: Some(label) })
             }
         };
-        if !(1..=NAME_BYTES_MAX).contains(&length) {
-            let message = format!("`{field}` must have 1 to {NAME_BYTES_MAX} bytes");
+        if !(1..=TOKEN_OBJECT_MAX).contains(&length) {
+            let message = format!("`{field}` must have 1 to {TOKEN_OBJECT_MAX} bytes");
             return Err(Error::invalid_field(field, message));
         }
         let namespace = request.namespace.clone();

@@ -13,6 +13,7 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session as Raw, SessionState};
 use cryptoki::slot::TokenInfo;
 use model_types::HashFunction;
+use model_types::limits::TOKEN_OBJECT_MAX;
 
 use super::faults::{classify, is_stale};
 use super::messages::describe;
@@ -21,8 +22,6 @@ use crate::probe::scratch::is_scratch;
 use crate::signing::{Call, CallError, Claims, FoundKey, ObjectName, Reply};
 use crate::spki;
 
-/// Labels and ids go into audit records.
-const NAME_BYTES_MAX: usize = 256;
 /// How soon a session notices that a key has got another id or label.
 const HANDLE_LIFETIME: Duration = Duration::from_secs(10);
 
@@ -147,8 +146,9 @@ impl<'a> SigningSession<'a> {
         if label.starts_with(b"strongroom/") || is_scratch(&label) {
             return Err(CallError::Denied("a node's own keys cannot be linked".into()));
         }
-        if id.len().max(label.len()) > NAME_BYTES_MAX {
-            let reason = format!("the key's label and id must have at most {NAME_BYTES_MAX} bytes");
+        if id.len().max(label.len()) > TOKEN_OBJECT_MAX {
+            let reason =
+                format!("the key's label and id must have at most {TOKEN_OBJECT_MAX} bytes");
             return Err(CallError::Refused(reason));
         }
         let label = String::from_utf8_lossy(&label).into_owned();

@@ -140,8 +140,7 @@ impl KeyService {
         source: &LinkSource,
     ) -> Result<PreparedLink, Error> {
         if !key.traits.is_linked() {
-            let message = "only a key whose `origin` is linked can get a linked version";
-            return Err(Error::UnsupportedForKey(message.into()));
+            return Err(Reject::link_to_unlinked_key().into());
         }
         let prepared = self.prepare_link(request, &key.name, source).await?;
         if prepared.algorithm() != key.algorithm {
