@@ -46,6 +46,7 @@ chmod -R u=rwX,go=rX "$usr"
 name=strongroom-$version-linux-$(uname -m)
 tar --create --gzip --file "$out/$name.tar.gz" --directory "$usr" --transform "s,^\.,$name," \
     --sort name --owner 0 --group 0 --numeric-owner --mtime "@$SOURCE_DATE_EPOCH" .
+packaging/image.sh "$usr" "$out/$name.oci.tar"
 
 register_library /usr
 install -D -t "$work/debian/strongroom/DEBIAN" packaging/debian/{postinst,prerm}
