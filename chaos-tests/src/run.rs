@@ -40,7 +40,7 @@ use crate::report::{Report, RunDetails, Statistics};
 use crate::scenario::Scenario;
 use crate::scenario::schedule::schedule;
 use crate::sync::lock;
-use crate::workload::{AcmeLoad, KmipLoad, Load, SigningLoad, WorkloadTarget};
+use crate::workload::{AcmeLoad, KmipLoad, Load, SigningLoad, WorkloadOptions, WorkloadTarget};
 use crate::{program, units};
 
 /// How long the cluster may take to become healthy once no fault is active.
@@ -82,8 +82,10 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
 
     let started_at = wire::Time::now();
     let Findings { history, observations, mut checks, healed_at } = match scenario.total_loss {
-        Some(loss) => total_loss::run(options, loss, cluster, canaries, stop).await?,
-        None => run_mixed_load(options, cluster, canaries, stop).await?,
+        Some(loss) if !loss.mixed_workload => {
+            total_loss::run(options, loss, cluster, canaries, stop).await?
+        }
+        Some(_) | None => run_mixed_load(options, cluster, canaries, stop).await?,
     };
     checks.sort_by_key(|result| result.id);
 
@@ -121,7 +123,9 @@ async fn run_mixed_load(
     let RunOptions { scenario, seed, out, .. } = options;
     let kmip_load = cluster.start_kmip_load(*seed)?;
     let acme_load = AcmeLoad::start(&cluster, *seed);
-    let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
+    let has_backup = scenario.total_loss.is_some();
+    let workload = WorkloadOptions { has_backup, ..scenario.workload.clone() };
+    let mut load = Load::mixed(&cluster, &workload, *seed);
     let signing_load = match cluster.signing_token() {
         Some(_) => Some(SigningLoad::start(&cluster, Arc::clone(&load.recorder), *seed).await?),
         None => None,
@@ -169,6 +173,12 @@ async fn run_mixed_load(
     checks.extend(check_stored_data(&run, &history, &certificates, &observations).await);
     if let Some(loss) = scenario.region_loss {
         checks.push(region_loss::check(&run, loss, *seed).await);
+    }
+    if let Some(loss) = scenario.total_loss {
+        checks.push(
+            total_loss::check_after_mixed_load(&run, options, loss, load.take_ciphertexts())
+                .await?,
+        );
     }
     run.progress.finish_and_clear();
     Ok(Findings { history, observations, checks, healed_at })

@@ -57,6 +57,10 @@ pub struct TotalLoss {
     /// Whether the cluster must get through the faults without another full backup.
     #[serde(default)]
     pub same_chain: bool,
+    /// Whether the usual workload runs during the faults, with all its checks. The workload of the
+    /// total loss then follows it.
+    #[serde(default)]
+    pub mixed_workload: bool,
 }
 
 /// The last stage of a run, which destroys every voter and recovers from the first standby.
@@ -253,6 +257,12 @@ impl Scenario {
                 || self.faults().iter().any(|other| matches!(other.kind, FaultKind::Upgrade {})))
         {
             "must not be combined with [total_loss] or `upgrade`"
+        } else if matches!(fault.kind, FaultKind::Upgrade {})
+            && self
+                .total_loss
+                .is_some_and(|loss| !loss.mixed_workload || fault.target != Target::All)
+        {
+            "needs `mixed_workload = true` and target = \"all\" if the scenario has [total_loss]"
         } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
             "must target a single node, because it destroys that node's data"
         } else if fault.peers.is_some() && fault.kind.category() != FaultCategory::Network {
@@ -317,6 +327,7 @@ mod tests {
             ("region_loss.lag = '1s'".into(), "cluster.standbys must be set"),
             ("total_loss.after = '1s'\nworkload.clients = 2".into(), "from 6 to 256"),
             (fault("kind = 'full_bucket', target = 'all'"), "needs [total_loss]"),
+            (format!("total_loss.after = '1s'\n{}", fault("kind = 'upgrade'")), "mixed_workload"),
             (fault("kind = 'resets', peers = 'zone:x'"), "zone \"x\""),
             (fault("kind = 'kill', peers = 'n1'"), "only to network faults"),
             (fault("kind = 'kill', expect.arbiter_leads = true"), "needs cluster.arbiter"),

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::acknowledged::{AcknowledgedData, Value};
 pub use self::acme::AcmeLoad;
-pub use self::backup::BackupLoad;
+pub use self::backup::{BackupLoad, decrypt_all};
 pub use self::caller::{Caller, WorkloadTarget};
 pub use self::kmip::KmipLoad;
 use self::mixed::MixedWorkload;
@@ -192,6 +192,12 @@ impl Load {
         self.mixed
             .as_ref()
             .map_or(0, |mixed| mixed.credentials.xks_successes.load(Ordering::Relaxed))
+    }
+
+    /// Removes and returns the ciphertexts of a [`Load::mixed`] with `has_backup`.
+    pub fn take_ciphertexts(&self) -> Vec<Value> {
+        let take = |mixed: &Arc<MixedWorkload>| std::mem::take(&mut lock(&mixed.pool).ciphertexts);
+        self.mixed.as_ref().map(take).unwrap_or_default()
     }
 
     /// Stops the callers after their current operation.

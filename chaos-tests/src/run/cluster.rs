@@ -52,7 +52,7 @@ pub struct Cluster {
     pub client: Client,
     pub(super) folder: TempDir,
     pub(super) description: ClusterDescription,
-    destination: Option<Destination>,
+    pub(super) destination: Option<Destination>,
     /// If the scenario needs a signing token: the token, or why it could not be created.
     signing_token: Option<Result<SigningToken, RunError>>,
     preload: OsString,
@@ -92,12 +92,16 @@ impl Cluster {
         let binary = previous.unwrap_or(&options.binary);
         let description = bootstrap(binary, shape, &ports, folder.path()).await?;
         let destination = match options.scenario.total_loss {
-            Some(_) => Some(Destination::start(&description.nodes).await?),
+            Some(_) => Some(Destination::start().await?),
             None => None,
         };
         let mut nodes = Vec::new();
         for node in &description.nodes {
             adjust_config(&node.config)?;
+            // The previous release cannot back up to a bucket, so the upgrade configures it.
+            if let Some(destination) = destination.as_ref().filter(|_| previous.is_none()) {
+                destination.configure(&node.config)?;
+            }
             nodes.push(ManagedNode::new(node.clone(), binary, &options.out)?);
         }
         let needs_signing_token = faults.iter().any(|fault| fault.kind.needs_signing_token());
@@ -130,6 +134,9 @@ impl Cluster {
         (0..shape.members()).try_for_each(|node| cluster.start_node(node))?;
         cluster.arrange_sites().await?;
         cluster.await_healthy(START_TIMEOUT).await?;
+        if let Some(destination) = cluster.destination.as_ref().filter(|_| previous.is_none()) {
+            destination.require_backup_before_use(&cluster).await?;
+        }
         Ok(cluster)
     }
 

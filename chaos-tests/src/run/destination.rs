@@ -1,8 +1,8 @@
 //! What survives a total loss: the bucket and the recovery kit, from which a new node is restored.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::{fs, io};
 
 use client::Client;
 use tempfile::TempDir;
@@ -14,7 +14,7 @@ use super::poller::Poller;
 use super::process::NodeProcess;
 use super::{RECOVERY_TIMEOUT, RunError, RunOptions};
 use crate::bucket::{Bucket, BucketProxy};
-use crate::dev_cluster::{Hsm, NodeDescription};
+use crate::dev_cluster::Hsm;
 use crate::joining_node::NodeFiles;
 use crate::program;
 
@@ -30,16 +30,18 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    /// Starts a bucket, and adds it to the configuration of the stopped `nodes`.
-    pub(super) async fn start(nodes: &[NodeDescription]) -> Result<Self, RunError> {
+    /// Starts an empty bucket.
+    pub(super) async fn start() -> Result<Self, RunError> {
         let bucket = Bucket::start().await?;
         let proxy = BucketProxy::start(bucket.address).await?;
-        let sections = bucket.node_config_through(proxy.address, PREFIX);
-        for node in nodes {
-            fs::write(&node.config, fs::read_to_string(&node.config)? + &sections)?;
-        }
         let folder = TempDir::with_prefix("strongroom-restored-")?;
         Ok(Self { proxy, bucket, restored_node: NodeProcess::default(), folder })
+    }
+
+    /// Adds the bucket to a node's configuration file, which the node reads at its next start.
+    pub(super) fn configure(&self, config: &Path) -> io::Result<()> {
+        let sections = self.bucket.node_config_through(self.proxy.address, PREFIX);
+        fs::write(config, fs::read_to_string(config)? + &sections)
     }
 
     /// Creates the recovery kit, and turns on `backup_before_use` once the cluster allows it.

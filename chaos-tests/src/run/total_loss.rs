@@ -1,7 +1,7 @@
 //! Runs a scenario that ends with the loss of every node, disk and HSM under load, and a restore.
 //!
-//! With `backup_before_use`, a rotation can take effect after its response, which the model of the
-//! linearizability check forbids. These scenarios therefore have their own workload and checks.
+//! The loss has its own workload, which never undoes a revocation. It either runs during the faults,
+//! or follows the mixed workload.
 
 use std::fs;
 use std::sync::Arc;
@@ -20,11 +20,23 @@ use super::{
 use crate::bucket::BucketFault;
 use crate::checks::secrecy::Canaries;
 use crate::checks::{self, Check, CheckResult, Violation};
-use crate::history::{Action, Nanos};
+use crate::history::{Action, History, Nanos};
 use crate::random::Random;
 use crate::scenario::TotalLoss;
-use crate::workload::{BackupLoad, Caller};
+use crate::workload::{BackupLoad, Caller, Value, WorkloadOptions, decrypt_all};
 
+/// The workload that runs until the loss if the faults had the mixed workload.
+const FINAL_CLIENTS: u32 = 12;
+const FINAL_RATE: u32 = 100;
+
+/// What happened until every node was destroyed.
+struct LostCluster {
+    load: BackupLoad,
+    history: History,
+    lost_at: Nanos,
+}
+
+/// Runs the faults under the workload of a total loss.
 pub(super) async fn run(
     options: &RunOptions,
     loss: TotalLoss,
@@ -33,11 +45,10 @@ pub(super) async fn run(
     stop: CancellationToken,
 ) -> Result<Findings, RunError> {
     let RunOptions { scenario, seed, out, .. } = options;
-    cluster.destination().require_backup_before_use(&cluster).await?;
     let full_backups = cluster.destination().count_full_backups().await?;
-    let mut load = BackupLoad::start(&cluster, &scenario.workload, *seed);
-    let run = RunState::new(options, cluster, canaries, Arc::clone(&load.recorder), stop);
-    let destination = run.cluster.destination();
+    let recorder = Arc::default();
+    let load = BackupLoad::start(&cluster, &scenario.workload, &recorder, *seed);
+    let run = RunState::new(options, cluster, canaries, recorder, stop);
     let mut monitors = monitor::start(&run, scenario.cluster.serve_on);
     inject_faults(&run, scenario, *seed).await;
     let healed_at = run.recorder.now();
@@ -47,44 +58,87 @@ pub(super) async fn run(
     if let Err(error) = await_new_material(&run, &mut caller).await {
         violations.push(Violation::from(format!("The backup did not catch up: {error}.")));
     }
-    run.stop.run_until_cancelled(await_revocations(&run)).await;
-    let mut random = Random::new(*seed);
-    run.stop.run_until_cancelled(sleep(loss.after.pick(&mut random))).await;
+    continue_load(&run, loss, *seed).await;
     let recovery = recovery::check(&run, &caller).await;
     // The monitors would start the killed nodes again.
     monitors.shutdown().await;
-    if let Some(outage) = loss.outage {
-        destination.proxy.set_fault(Some(BucketFault::Outage));
-        run.stop.run_until_cancelled(sleep(outage.pick(&mut random))).await;
-    }
-    let lost_at = destroy_nodes(&run).await?;
-    load.stop().await;
-    run.probes.close();
-    run.probes.wait().await;
-    let history = run.recorder.take();
-    save_history(&history, out)?;
-    if loss.same_chain && destination.count_full_backups().await? > full_backups {
+    let lost = lose_cluster(&run, loss, load, *seed).await?;
+    save_history(&lost.history, out)?;
+    if loss.same_chain && run.cluster.destination().count_full_backups().await? > full_backups {
         violations.push("The cluster started a new chain with a full backup.".to_owned().into());
     }
 
-    run.print("restoring from the bucket");
-    let ClusterDescription { operator_key, ca, .. } = &run.cluster.description;
-    let restore = match destination.restore(options, operator_key, ca).await {
-        Ok(client) => {
-            run.print("checking every revocation and ciphertext");
-            checks::restore::check(lost_at, &load.read_back(&client, &history).await)
-        }
-        Err(error) => {
-            let violations = vec![error.to_string().into()];
-            CheckResult::new(Check::Restore, "the restore failed".into(), violations)
-        }
-    };
+    let restore = check_restore(&run, options, &lost, Vec::new()).await;
+    let LostCluster { history, lost_at, .. } = lost;
     let observations = run.take_observations();
     let bucket = checks::bucket::check(&history, &observations.faults, violations);
     let mut checks = vec![checks::revocation::check(&history), restore, bucket, recovery];
     checks.extend(check_scenario(scenario, &history, &observations, lost_at));
     run.progress.finish_and_clear();
     Ok(Findings { history, observations, checks, healed_at })
+}
+
+/// Destroys a cluster whose mixed workload and monitors have stopped, and restores it.
+/// `ciphertexts` are those of that workload.
+pub(super) async fn check_after_mixed_load(
+    run: &RunState,
+    options: &RunOptions,
+    loss: TotalLoss,
+    ciphertexts: Vec<Value>,
+) -> Result<CheckResult, RunError> {
+    run.print("making new keys until the loss");
+    let workload =
+        WorkloadOptions { clients: FINAL_CLIENTS, rate: FINAL_RATE, ..Default::default() };
+    let load = BackupLoad::start(&run.cluster, &workload, &run.recorder, options.seed);
+    continue_load(run, loss, options.seed).await;
+    let lost = lose_cluster(run, loss, load, options.seed).await?;
+    Ok(check_restore(run, options, &lost, ciphertexts).await)
+}
+
+async fn continue_load(run: &RunState, loss: TotalLoss, seed: u64) {
+    run.stop.run_until_cancelled(await_revocations(run)).await;
+    run.stop.run_until_cancelled(sleep(loss.after.pick(&mut Random::new(seed)))).await;
+}
+
+async fn lose_cluster(
+    run: &RunState,
+    loss: TotalLoss,
+    mut load: BackupLoad,
+    seed: u64,
+) -> Result<LostCluster, RunError> {
+    if let Some(outage) = loss.outage {
+        run.cluster.destination().proxy.set_fault(Some(BucketFault::Outage));
+        run.stop.run_until_cancelled(sleep(outage.pick(&mut Random::new(seed)))).await;
+    }
+    let lost_at = destroy_nodes(run).await?;
+    load.stop().await;
+    run.probes.close();
+    run.probes.wait().await;
+    Ok(LostCluster { load, history: run.recorder.take(), lost_at })
+}
+
+/// Restores from the bucket, and checks the last workload's data and the `earlier` ciphertexts.
+async fn check_restore(
+    run: &RunState,
+    options: &RunOptions,
+    lost: &LostCluster,
+    earlier: Vec<Value>,
+) -> CheckResult {
+    run.print("restoring from the bucket");
+    let ClusterDescription { operator_key, ca, .. } = &run.cluster.description;
+    let client = match run.cluster.destination().restore(options, operator_key, ca).await {
+        Ok(client) => client,
+        Err(error) => {
+            let violations = vec![error.to_string().into()];
+            return CheckResult::new(Check::Restore, "the restore failed".into(), violations);
+        }
+    };
+    run.print("checking every revocation and ciphertext");
+    let mut data = lost.load.read_back(&client, &lost.history).await;
+    run.progress.set_length(earlier.len() as u64);
+    let show_progress = |done| run.progress.set_position(done as u64);
+    data.decryptions.extend(decrypt_all(&client, earlier, show_progress).await);
+    checks::restore::check(lost.lost_at, &data)
 }
 
 /// Waits until the creations and rotations that were acknowledged so far have taken effect.

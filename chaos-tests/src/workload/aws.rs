@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use wire::{Bytes64, Code};
 
 use super::acknowledged::Value;
-use super::command::{Command, Reply};
+use super::command::{Command, Reply, dependency_timeout};
 use super::rest::classify_error;
 use crate::aws::AwsCaller;
 use crate::history::{ObservedResponse, Outcome};
@@ -53,7 +53,7 @@ fn interpret(command: &Command, response: &Response) -> Option<Reply> {
         Some("InvalidCiphertextException" | "IncorrectKeyException") => Code::CryptographicFailure,
         Some("AccessDeniedException") => Code::Forbidden,
         Some("ThrottlingException") => Code::RateLimited,
-        Some("DependencyTimeoutException") => Code::NoLeader,
+        Some("DependencyTimeoutException") => dependency_timeout(&body["message"]),
         Some("KeyUnavailableException") => Code::HsmUnavailable,
         Some(other) => return Some(Outcome::Ok(ObservedResponse::Wrong(other.into())).into()),
     };

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+pub use self::read_back::decrypt_all;
 use super::command::{Command, Credential};
 use super::credentials::Credentials;
 use super::{AcknowledgedData, Caller, WorkloadOptions, WorkloadTarget, lock};
@@ -34,7 +35,6 @@ const JOBS: [Job; 6] = [
 /// Running clients that keep every ciphertext that they receive.
 #[derive(Debug)]
 pub struct BackupLoad {
-    pub recorder: Arc<Recorder>,
     state: Arc<LoadState>,
     stop: CancellationToken,
     clients: JoinSet<()>,
@@ -64,8 +64,12 @@ impl BackupLoad {
     pub const CLIENTS_MIN: u64 = JOBS.len() as u64;
 
     /// Starts the clients. Of the options, only `clients` and `rate` apply.
-    pub fn start(cluster: &impl WorkloadTarget, options: &WorkloadOptions, seed: u64) -> Self {
-        let recorder = Arc::<Recorder>::default();
+    pub fn start(
+        cluster: &impl WorkloadTarget,
+        options: &WorkloadOptions,
+        recorder: &Arc<Recorder>,
+        seed: u64,
+    ) -> Self {
         let stop = CancellationToken::new();
         let credentials = Credentials::new(cluster.client_with(REQUEST_TIMEOUT).pinned(0));
         let state = Arc::new(LoadState {
@@ -78,7 +82,7 @@ impl BackupLoad {
         let mut clients = JoinSet::new();
         for (number, job) in (0..options.clients).zip(JOBS.into_iter().cycle()) {
             let client = cluster.client_with(REQUEST_TIMEOUT);
-            let mut caller = Caller::with_client(&client, number, Arc::clone(&recorder), seed);
+            let mut caller = Caller::with_client(&client, number, Arc::clone(recorder), seed);
             let state = Arc::clone(&state);
             let stop = stop.clone();
             clients.spawn(async move {
@@ -88,7 +92,7 @@ impl BackupLoad {
                 }
             });
         }
-        Self { recorder, state, stop, clients }
+        Self { state, stop, clients }
     }
 
     /// Whether this is a key of the workload that stays enabled, with all its versions.

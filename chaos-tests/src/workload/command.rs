@@ -10,6 +10,15 @@ use super::acknowledged::Value;
 use super::xks::{self, XksKey};
 use crate::history::{Action, ObservedResponse, Outcome};
 
+/// The start of the message with which the other protocols report `not_backed_up`.
+pub(super) const NOT_BACKED_UP: &str = "the key material is not backed up yet";
+
+/// Returns the native code for the message of AWS's `DependencyTimeoutException`.
+pub(super) fn dependency_timeout(message: &Json) -> Code {
+    let is_not_backed_up = message.as_str().is_some_and(|text| text.starts_with(NOT_BACKED_UP));
+    if is_not_backed_up { Code::NotBackedUp } else { Code::NoLeader }
+}
+
 /// An action with the data needed to send it.
 #[derive(Clone, Debug)]
 pub(super) enum Command {

@@ -2,7 +2,11 @@
 //!
 //! A key is retired before its history gets too hard for the linearizability checker. It stays in
 //! use until its successor exists, so that the load continues while the cluster cannot create keys.
+//!
+//! With `backup_before_use`, a rotation adds its version and makes it primary in two steps. The
+//! checker's model has one step, so no other change of the key may then overlap a rotation.
 
+use super::acknowledged::Value;
 use super::command::{Command, Reply};
 use super::tracked_key::TrackedKey;
 use super::{WorkloadOptions, xks};
@@ -24,6 +28,9 @@ pub(super) struct KeyPool {
     pub keys: Vec<TrackedKey>,
     /// Whether the cluster serves the XKS API. Some new keys are then external keys.
     pub has_xks: bool,
+    /// Every acknowledged ciphertext, if the cluster will be restored from its backup.
+    pub ciphertexts: Vec<Value>,
+    has_backup: bool,
     entries: Vec<PoolEntry>,
     creates: u64,
     write_percent: u64,
@@ -56,6 +63,8 @@ impl KeyPool {
         Self {
             keys: Vec::new(),
             has_xks: false,
+            ciphertexts: Vec::new(),
+            has_backup: options.has_backup,
             entries,
             creates: 0,
             write_percent: options.write_percent.into(),
@@ -81,12 +90,16 @@ impl KeyPool {
         let key =
             if !writes && random.percent(3) { random.index(self.keys.len()) } else { current };
         let tracked = &mut self.keys[key];
-        let command = if tracked.served >= OPERATIONS_PER_KEY_MAX {
+        if tracked.served >= OPERATIONS_PER_KEY_MAX {
             return None;
-        } else if writes && tracked.pending_writes + tracked.unknown_writes < UNSETTLED_WRITES_MAX {
-            tracked.start_write(random, self.mostly_rotations)
-        } else {
-            tracked.choose_read(random)
+        }
+        let write = (writes
+            && tracked.pending_writes + tracked.unknown_writes < UNSETTLED_WRITES_MAX)
+            .then(|| tracked.choose_write(random, self.mostly_rotations))
+            .filter(|action| !(self.has_backup && tracked.overlaps_rotation(*action)));
+        let command = match write {
+            Some(action) => tracked.start_write(action),
+            None => tracked.choose_read(random),
         };
         Some(Assignment { command, subject: Subject::ExistingKey { entry, key } })
     }
@@ -110,6 +123,9 @@ impl KeyPool {
     ) -> Option<Assignment> {
         let Assignment { command, subject } = assignment;
         let is_ok = matches!(reply.outcome, Outcome::Ok(_));
+        if self.has_backup {
+            self.ciphertexts.extend(reply.value.clone());
+        }
         match *subject {
             Subject::NewKey { entry } => {
                 self.entries[entry].is_creating = false;
@@ -202,6 +218,42 @@ mod tests {
         }
         assert_eq!(pool.keys.len(), counts.len(), "seed {seed}: the final reads need every key");
         counts.into_values().collect()
+    }
+
+    #[test]
+    fn with_a_backup_no_change_overlaps_a_rotation() {
+        for has_backup in [false, true] {
+            let options = WorkloadOptions { has_backup, write_percent: 50, ..Default::default() };
+            let mut pool = KeyPool::new(&options);
+            let mut random = Random::new(1);
+            let mut unsettled = BTreeMap::<String, Vec<Action>>::new();
+            let mut rotations = 0;
+            let mut overlaps = 0;
+            for _ in 0..200 {
+                let pending: Vec<_> =
+                    (0..CLIENTS).filter_map(|_| pool.assign(&mut random)).collect();
+                let commands = pending.iter().map(|assignment| &assignment.command);
+                for command in commands.filter(|command| !command.action().is_read()) {
+                    let writes = unsettled.entry(command.key().into()).or_default();
+                    writes.push(command.action());
+                    rotations += u32::from(command.action() == Action::Rotate);
+                    overlaps += u32::from(writes.len() > 1 && writes.contains(&Action::Rotate));
+                }
+                for assignment in pending {
+                    let command = &assignment.command;
+                    let mut outcome = Outcome::Unknown;
+                    if random.percent(95) {
+                        outcome = Outcome::Ok(ObservedResponse::Done);
+                        let writes = unsettled.entry(command.key().into()).or_default();
+                        let position = writes.iter().position(|write| *write == command.action());
+                        position.map(|position| writes.remove(position));
+                    }
+                    pool.complete(&assignment, outcome.into(), &mut random);
+                }
+            }
+            assert!(rotations > 20, "{rotations}");
+            assert_eq!(overlaps == 0, has_backup, "{overlaps}");
+        }
     }
 
     #[test]

@@ -16,10 +16,20 @@ pub struct WorkloadOptions {
     pub write_percent: u32,
     /// Whether almost all changes are rotations, which conflict with each other.
     pub mostly_rotations: bool,
+    /// Whether the cluster has `backup_before_use`, and will be restored from its backup.
+    #[serde(skip)]
+    pub has_backup: bool,
 }
 
 impl Default for WorkloadOptions {
     fn default() -> Self {
-        Self { clients: 12, rate: 300, keys: 8, write_percent: 15, mostly_rotations: false }
+        Self {
+            clients: 12,
+            rate: 300,
+            keys: 8,
+            write_percent: 15,
+            mostly_rotations: false,
+            has_backup: false,
+        }
     }
 }

@@ -131,7 +131,14 @@ fn interpret(command: &Command, response: &Response) -> Result<Reply, Error> {
         Command::Manage {
             action: Action::EnableVersion(_) | Action::DisableVersion(_), ..
         } => response.json().map(|_: wire::Version| ObservedResponse::Done)?,
-        Command::Manage { .. } => observed_key(&response.json()?),
+        Command::Manage { action, .. } => {
+            let key: Key = response.json()?;
+            // The new version becomes primary at some later time, when it is backed up.
+            if *action == Action::Rotate && key.backed_up == Some(false) {
+                return Ok(Reply { is_retryable: true, ..Outcome::Unknown.into() });
+            }
+            observed_key(&key)
+        }
     };
     Ok(Reply { value, ..Outcome::Ok(observed).into() })
 }

@@ -23,6 +23,8 @@ pub(super) struct TrackedKey {
     pub served: u32,
     pub pending_writes: u32,
     pub unknown_writes: u32,
+    /// Whether a rotation is pending, or has an unknown outcome.
+    is_rotating: bool,
     phase: Phase,
     primary: u32,
     disabled_versions: BTreeSet<u32>,
@@ -37,6 +39,7 @@ impl TrackedKey {
             served: 0,
             pending_writes: 0,
             unknown_writes: 0,
+            is_rotating: false,
             phase: Phase::Enabled,
             primary: 1,
             disabled_versions: BTreeSet::new(),
@@ -54,8 +57,7 @@ impl TrackedKey {
     }
 
     /// Chooses a change. Some choices do not suit the key's state, so that rejections are checked.
-    pub(super) fn start_write(&mut self, random: &mut Random, mostly_rotations: bool) -> Command {
-        self.pending_writes += 1;
+    pub(super) fn choose_write(&self, random: &mut Random, mostly_rotations: bool) -> Action {
         let version = self.any_value(random).map_or(self.primary, |value| value.version);
         let any_action = match random.within(0..100) {
             _ if mostly_rotations && random.percent(90) => Action::Rotate,
@@ -67,7 +69,18 @@ impl TrackedKey {
             93..97 => Action::EnableVersion(version),
             _ => Action::CancelDestruction,
         };
-        let action = self.restoring_action().filter(|_| random.percent(90)).unwrap_or(any_action);
+        self.restoring_action().filter(|_| random.percent(90)).unwrap_or(any_action)
+    }
+
+    /// Whether starting `action` could make a rotation overlap another change.
+    pub(super) fn overlaps_rotation(&self, action: Action) -> bool {
+        self.is_rotating
+            || action == Action::Rotate && self.pending_writes + self.unknown_writes > 0
+    }
+
+    pub(super) fn start_write(&mut self, action: Action) -> Command {
+        self.pending_writes += 1;
+        self.is_rotating |= action == Action::Rotate;
         Command::manage(&self.name, action)
     }
 
@@ -105,6 +118,7 @@ impl TrackedKey {
         if !action.is_read() {
             self.pending_writes -= 1;
             self.unknown_writes += u32::from(outcome == Outcome::Unknown);
+            self.is_rotating &= action != Action::Rotate || outcome == Outcome::Unknown;
         }
         match (action, outcome) {
             (_, Outcome::Ok(ObservedResponse::Key { phase, primary })) => {

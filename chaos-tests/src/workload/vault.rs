@@ -5,12 +5,12 @@ use serde_json::{Value as Json, json};
 use wire::{Bytes64, Code, VaultText};
 
 use super::acknowledged::Value;
-use super::command::{Command, Credential, Reply};
+use super::command::{Command, Credential, NOT_BACKED_UP, Reply};
 use super::rest::classify_error;
 use crate::history::{ObservedResponse, Outcome};
 
 /// The native code for the start of each error text. The first match counts.
-const CODES: [(&str, Code); 9] = [
+const CODES: [(&str, Code); 10] = [
     ("key \"", Code::WrongState),
     ("version ", Code::WrongState),
     // The workload's keys exist, so their destruction must be scheduled.
@@ -21,6 +21,7 @@ const CODES: [(&str, Code); 9] = [
     ("no healthy HSM", Code::HsmUnavailable),
     ("the disk is nearly full", Code::StorageFull),
     ("this node is shutting down", Code::ShuttingDown),
+    (NOT_BACKED_UP, Code::NotBackedUp),
 ];
 
 /// Returns the path and the body of a command, if Vault's API is used for it.

@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 use wire::{Bytes64, Code};
 
 use super::acknowledged::Value;
-use super::command::{Command, Reply};
+use super::command::{Command, Reply, dependency_timeout};
 use super::rest::classify_error;
 use crate::aws::{AwsCaller, Credentials, xks_request};
 use crate::history::{ObservedResponse, Outcome};
@@ -92,7 +92,7 @@ fn interpret(key: &XksKey, command: &Command, response: &Response) -> Option<Rep
         Some("KeyNotFoundException") => Code::NotFound,
         Some("AccessDeniedException") => Code::Forbidden,
         Some("ThrottlingException") => Code::RateLimited,
-        Some("DependencyTimeoutException") => Code::NoLeader,
+        Some("DependencyTimeoutException") => dependency_timeout(&body["errorMessage"]),
         Some(other) => return Some(Outcome::Ok(ObservedResponse::Wrong(other.into())).into()),
     };
     Some(Reply::from_rejection(code, receipt))

@@ -39,8 +39,21 @@ impl Injection<'_> {
     }
 
     pub(super) async fn upgrade(&mut self) -> Result<(), RunError> {
-        self.nodes().for_each(|node| lock(&node.binary).clone_from(&self.run.binary));
-        self.restart_gracefully().await
+        let run = self.run;
+        let is_first = self.nodes().any(|node| *lock(&node.binary) != run.binary);
+        let destination = run.cluster.destination.as_ref().filter(|_| is_first);
+        for node in self.nodes() {
+            lock(&node.binary).clone_from(&run.binary);
+            if let Some(destination) = destination {
+                destination.configure(&node.config)?;
+            }
+        }
+        self.restart_gracefully().await?;
+        if let Some(destination) = destination {
+            destination.require_backup_before_use(&run.cluster).await?;
+            run.print("turned on backup_before_use");
+        }
+        Ok(())
     }
 
     /// Moves the leadership to the target, or away from the target if it leads.

@@ -3,12 +3,16 @@
 use std::sync::Arc;
 
 use client::Client;
+use futures_util::{StreamExt, stream};
 
 use super::BackupLoad;
 use crate::checks::restore::RestoredData;
 use crate::history::{Action, History, Operation, Outcome};
 use crate::workload::command::{Command, Credential};
 use crate::workload::{Caller, Value};
+
+/// How many keys [`decrypt_all`] reads at a time.
+const CONCURRENT_KEYS: usize = 64;
 
 impl BackupLoad {
     /// Reads back what `history` acknowledged. This enables the revoked keys and versions again.
@@ -38,6 +42,49 @@ impl BackupLoad {
         }
         data
     }
+}
+
+/// Decrypts the ciphertexts of the mixed workload, and enables each version that is disabled.
+/// Returns the key and version of each ciphertext with the result.
+pub async fn decrypt_all(
+    restored: &Client,
+    mut values: Vec<Value>,
+    on_progress: impl Fn(usize),
+) -> Vec<(String, Outcome)> {
+    values.sort_by(|first, second| first.key.cmp(&second.key));
+    let keys = values.chunk_by(|first, second| first.key == second.key).zip(1..);
+    let mut results = stream::iter(keys)
+        .map(|(values, number)| decrypt_with_key(restored, number, values))
+        .buffer_unordered(CONCURRENT_KEYS);
+    let mut decryptions = Vec::new();
+    while let Some(of_key) = results.next().await {
+        decryptions.extend(of_key);
+        on_progress(decryptions.len());
+    }
+    decryptions
+}
+
+/// `number` must be unique, because it is part of the idempotency keys.
+async fn decrypt_with_key(
+    restored: &Client,
+    number: u32,
+    values: &[Value],
+) -> Vec<(String, Outcome)> {
+    let caller = Caller::with_client(restored, number, Arc::default(), 0);
+    let mut decryptions = Vec::new();
+    for value @ Value { key, version, .. } in values {
+        let mut outcome = send(&caller, Command::Decrypt(value.clone())).await;
+        if matches!(&outcome, Outcome::Refused(code) if code == "wrong_state") {
+            for action in
+                [Action::CancelDestruction, Action::Enable, Action::EnableVersion(*version)]
+            {
+                send(&caller, Command::manage(key, action)).await;
+            }
+            outcome = send(&caller, Command::Decrypt(value.clone())).await;
+        }
+        decryptions.push((format!("{key} v{version}"), outcome));
+    }
+    decryptions
 }
 
 /// Undoes the revocations of the key before it tries those of its versions, which they would hide.
