@@ -11,7 +11,11 @@ cd "$FOLDER/images"
 "$SCRIPTS/image.sh" pause.tar "$PAUSE_IMAGE" '["sleep", "infinity"]' sleep
 
 ln -s "$STRONGROOM_BIN" strongroom
-"$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 env rm sleep tar
+if [ -n "${RELEASE_IMAGE-}" ]; then
+    ln -s "$RELEASE_IMAGE" strongroom.tar
+else
+    "$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 env rm sleep tar
+fi
 
 # Versions of curl differ in the options that they accept.
 curl_image=$(image_in tests/serves.yaml)

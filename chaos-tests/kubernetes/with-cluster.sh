@@ -7,6 +7,7 @@
 # It needs root and these variables, which `cargo xtask test --full` sets:
 #   STRONGROOM_BIN    the program to put into the chart's image
 #   KUBERNETES_PATH   the folders with Kubernetes, Helm, etcd, CoreDNS, curl, containerd, runc and the CNI plugins
+# If RELEASE_IMAGE names the archive from `cargo xtask dist`, the chart runs that image instead.
 # If EXTRA_IMAGE names an image archive, every host loads it too. COMMAND finds FOLDER in KUBERNETES_FOLDER.
 set -euo pipefail
 

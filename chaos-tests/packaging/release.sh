@@ -5,7 +5,7 @@ version=$(strongroom --version | cut -d ' ' -f 2)
 
 cp -R "$STRONGROOM_DIST" dist
 (cd dist && sha256sum --check SHA256SUMS)
-[ "$(wc -l <dist/SHA256SUMS)" = 5 ] || fail "a release has five files: $(ls dist)"
+[ "$(wc -l <dist/SHA256SUMS)" = 6 ] || fail "a release has six files: $(ls dist)"
 jq -e '.bomFormat == "CycloneDX" and any(.components[]; .name == "openraft") and all(.components[]; .name != "proptest")' \
     "dist/strongroom-$version.cdx.json"
 tar -xOf "dist/strongroom-$version.tgz" strongroom/Chart.yaml | grep "^appVersion: $version$"

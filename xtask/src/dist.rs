@@ -9,7 +9,7 @@ use crate::{book, tools};
 
 /// Builds the files into `target/dist`, replacing its content, and returns that folder.
 pub(crate) fn dist() -> Outcome<PathBuf> {
-    tools::system_packages(&[("dpkg-dev", "dpkg-shlibdeps"), ("binutils", "strip")])?;
+    tools::system_packages(&[("dpkg-dev", "dpkg-shlibdeps"), ("binutils", "strip"), tools::JQ])?;
     let python =
         tools::venv_of("venv-dist", &["helm/requirements.txt", "packaging/requirements.txt"])?;
     let [auditable, sbom] = tools::sbom_tools()?;

@@ -14,7 +14,7 @@ const ETCD_PACKAGE: &str = "etcd=3.4.16";
 const CONDA_PACKAGES: [&str; 6] = [
     SERVER_PACKAGE,
     "kubernetes-client=1.34.3",
-    "kubernetes-helm=4.2.0",
+    tools::HELM_PACKAGE,
     ETCD_PACKAGE,
     "coredns=1.8.4",
     "curl=8.11.1",
@@ -30,7 +30,7 @@ const DEBIAN_PACKAGES: [(&str, &str); 3] = [
 
 /// Installs Kubernetes. Returns an environment variable that lists the folders of its programs.
 pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
-    tools::system_packages(&[("nftables", "nft"), ("jq", "jq"), ("binutils", "strip")])?;
+    tools::system_packages(&[("nftables", "nft"), tools::JQ, ("binutils", "strip")])?;
     let mut path = tools::conda_packages("kubernetes", &CONDA_PACKAGES)?.into_os_string();
     for (package, program) in DEBIAN_PACKAGES {
         let mut folder = tools::unpack(package, program)?;

@@ -1,5 +1,5 @@
 //! The project's own commands: `cargo xtask check`, `fix`, `test`, `chaos`, `bugs`, `fuzz`,
-//! `measure`, `book` and `dist`.
+//! `measure`, `book`, `dist` and `publish`.
 //!
 //! Each command installs the programs that it needs and no others, into a cache folder or as
 //! system packages, and prints what it installs.
@@ -20,6 +20,7 @@ mod kubernetes;
 mod measure;
 mod openapi;
 mod porcupine;
+mod publish;
 mod released;
 mod shell;
 mod test;
@@ -29,6 +30,8 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+
+use self::publish::{Registry, SigningKey};
 
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "The project's own commands")]
@@ -89,9 +92,21 @@ enum Command {
     },
     /// Builds the manual as a searchable site into target/book, and checks its links
     Book,
-    /// Builds the files of a release into target/dist: a tarball, a Debian package, the Helm chart,
-    /// the Python wheel, an SBOM and checksums
-    Dist,
+    /// Builds the files of a release into target/dist: a tarball, a Debian package, the container
+    /// image, the Helm chart, the Python wheel, an SBOM and checksums
+    Dist {
+        #[arg(long, help = publish::KEY_HELP)]
+        key: Option<SigningKey>,
+    },
+    /// Builds and signs a release as `dist --key` does, and pushes and signs its image and its chart
+    Publish {
+        /// The registry, with an optional path, such as registry.example/kms. The image becomes
+        /// REGISTRY/strongroom, and the chart REGISTRY/charts/strongroom
+        #[arg(long, value_name = "REGISTRY")]
+        to: Registry,
+        #[arg(long, help = publish::KEY_HELP)]
+        key: SigningKey,
+    },
 }
 
 fn main() -> ExitCode {
@@ -107,7 +122,9 @@ fn main() -> ExitCode {
         }
         Command::Measure { .. } => measure::list(),
         Command::Book => book::build().map(drop),
-        Command::Dist => dist::dist().map(drop),
+        Command::Dist { key: None } => dist::dist().map(drop),
+        Command::Dist { key: Some(key) } => publish::signed_dist(&key).map(drop),
+        Command::Publish { to, key } => publish::publish(&to, &key),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

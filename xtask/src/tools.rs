@@ -12,6 +12,7 @@ use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, roo
 const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
 const COSIGN_VERSION: &str = "3";
+pub(crate) const HELM_PACKAGE: &str = "kubernetes-helm=4.2.0";
 const JAEGER_VERSION: &str = "1.75.0";
 const MDBOOK_VERSION: &str = "0.5.2";
 const OPENTOFU_VERSION: &str = "1.11";
@@ -27,6 +28,7 @@ type SystemPackage = (&'static str, &'static str);
 
 pub(crate) const AGE: SystemPackage = ("age", "age");
 pub(crate) const CURL: SystemPackage = ("curl", "curl");
+pub(crate) const JQ: SystemPackage = ("jq", "jq");
 pub(crate) const OPENSC: SystemPackage = ("opensc", "pkcs11-tool");
 pub(crate) const OPENSSL: SystemPackage = ("openssl", "openssl");
 pub(crate) const SOFTHSM: SystemPackage = ("softhsm2", "softhsm2-util");
@@ -303,6 +305,13 @@ pub(crate) fn kms_clients(others: &[CondaProgram]) -> Outcome<OsString> {
     let own = [("cosign", COSIGN_VERSION, "cosign"), ("opentofu", OPENTOFU_VERSION, "tofu")];
     let programs = own.iter().chain(others).map(conda_program);
     path_with(&[vault()].into_iter().chain(programs).collect::<Outcome<Vec<_>>>()?)
+}
+
+/// Installs cosign, crane and Helm, and returns a `PATH` that starts with them.
+pub(crate) fn publishing_programs() -> Outcome<OsString> {
+    system_packages(&[JQ, OPENSSL])?;
+    let packages = [&format!("cosign={COSIGN_VERSION}"), "crane=0.21", HELM_PACKAGE];
+    path_with(&[conda_packages("publishing", &packages)?.join("cosign")])
 }
 
 /// A provider of Terraform and its version.

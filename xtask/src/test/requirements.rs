@@ -75,7 +75,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         name: "s3",
         lowest_tier: Tier::Full,
         provide: |_| {
-            tools::system_packages(&[("jq", "jq")])?;
+            tools::system_packages(&[tools::JQ])?;
             Ok(variables([
                 ("STRONGROOM_S3_PATH", tools::s3_programs()?),
                 ("STRONGROOM_PYTHON", tools::python()?.into()),
@@ -86,7 +86,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         name: "debian-root",
         lowest_tier: Tier::Full,
         provide: |_| {
-            tools::system_packages(&[("jq", "jq"), ("systemd", "systemd-analyze")])?;
+            tools::system_packages(&[tools::JQ, ("systemd", "systemd-analyze")])?;
             Ok(variables([("STRONGROOM_DEBIAN_ROOT", engine::base()?)]))
         },
     },
@@ -97,6 +97,19 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             Ok(variables([
                 ("STRONGROOM_DIST", dist::dist()?),
                 ("STRONGROOM_OPTIMIZED_BIN", dist::server()?),
+            ]))
+        },
+    },
+    Requirement {
+        name: "registry",
+        lowest_tier: Tier::Full,
+        provide: |_| {
+            // Installing the registry's package would also start its service.
+            let registry = tools::unpack("docker-registry", "usr/bin/docker-registry")?;
+            tools::system_packages(&[("apache2-utils", "htpasswd"), ("skopeo", "skopeo")])?;
+            Ok(variables([
+                ("STRONGROOM_PUBLISHING_PATH", tools::publishing_programs()?),
+                ("REGISTRY_BIN", registry.into()),
             ]))
         },
     },
@@ -249,7 +262,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement { name: "age", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::AGE]) },
     Requirement { name: "curl", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::CURL]) },
-    Requirement { name: "jq", lowest_tier: Tier::Gate, provide: |_| packages(&[("jq", "jq")]) },
+    Requirement { name: "jq", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::JQ]) },
     Requirement {
         name: "identity-providers",
         lowest_tier: Tier::Gate,
@@ -304,7 +317,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             tools::system_packages(&[
                 ("default-jdk-headless", "jarsigner"),
                 ("gnutls-bin", "p11tool"),
-                ("jq", "jq"),
+                tools::JQ,
                 ("libengine-pkcs11-openssl", &engine),
                 (
                     "libwrap0",
@@ -323,7 +336,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         name: "certificate-clients",
         lowest_tier: Tier::Gate,
         provide: |_| {
-            tools::system_packages(&[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")])?;
+            tools::system_packages(&[("curl", "curl"), tools::JQ, ("openssl", "openssl")])?;
             let python = tools::venv_of(
                 "venv-certificates",
                 &["chaos-tests/certificates/requirements.txt"],

@@ -11,6 +11,8 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::Instant;
 
+use super::manual::Manual;
+use super::packaging::release_image;
 use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(1);
@@ -137,6 +139,49 @@ async fn volumes_of_the_release_come_up_as_the_same_cluster() {
     );
     assert!(status.starts_with("attack at dusk\n"), "{status}");
     assert!(status.contains(cluster_id), "another cluster than {cluster_id}: {status}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_release_image_runs_the_tour_and_compose() {
+    if !enter(module_path!(), "the_release_image_runs_the_tour_and_compose") {
+        return;
+    }
+    let checkout = Checkout::fresh();
+    let name = format!("strongroom:{}", env!("CARGO_PKG_VERSION"));
+    let inspect = |format: &str| run(&mut docker(&["image", "inspect", "--format", format, &name]));
+    let settings = || {
+        let fields = ["User", "Env", "Entrypoint", "Cmd", "ExposedPorts", "Volumes", "Healthcheck"];
+        fields.map(|field| inspect(&format!("{{{{json .Config.{field}}}}}")))
+    };
+    run(&mut checkout.build("strongroom", &name));
+    let of_dockerfile = settings();
+    run(&mut docker(&["image", "rm", &name]));
+
+    let archive = release_image();
+    fs::copy(&archive, checkout.path().join(archive.file_name().unwrap())).unwrap();
+    checkout.run_script(&Manual::read("operating/deploy.md", "The image").next("sh"));
+    assert_eq!(settings(), of_dockerfile);
+    let image_id = inspect("{{.Id}}");
+
+    let tour = Manual::read("../README.md", "A tour").next("sh");
+    let script = format!(
+        "id -u
+        until [ -s strongroom-dev/env ] || ((SECONDS > 60)); do sleep 0.2; done
+        trap 'echo failed: $BASH_COMMAND' ERR
+        {tour}"
+    );
+    let output = try_run(&mut docker(&["exec", "demo", "bash", "-c", &script]));
+    run(&mut docker(&["stop", "demo"]));
+    let output = output.unwrap();
+    let results =
+        output.lines().filter(|line| line.starts_with("failed:") || line.contains("dawn"));
+    assert!(output.starts_with("65532\n"), "{output}");
+    assert!(results.eq(["attack at dawn", "failed: strongroom decrypt plan.sealed"]), "{output}");
+
+    run(&mut checkout.compose(&["up", "--detach"]));
+    let output = checkout.run_script(&commands(&checkout.await_ready()));
+    assert!(output.contains("attack at dawn"), "{output}");
+    assert_eq!(inspect("{{.Id}}"), image_id, "Compose must not build another image");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,8 +1,11 @@
 //! Tests the Helm chart on a real Kubernetes cluster. The scripts that start the cluster and run
 //! the test are in `chaos-tests/kubernetes`.
 
+use std::path::Path;
+
 use chaos_tests::kube;
 
+use super::packaging::release_image;
 use crate::e2e::support::{figure, size};
 
 #[test]
@@ -54,10 +57,8 @@ fn a_running_release_moves_to_sealed_nodes() {
 
 #[test]
 fn the_manual_installs_configures_and_restores_a_sealed_cluster() {
-    run_script(
-        "manual.sh",
-        &["install", "configure", "change_a_file", "lose_everything", "restore"],
-    );
+    let steps = ["install", "configure", "change_a_file", "lose_everything", "restore"];
+    run_script_with("manual.sh", &steps, Some(&release_image()));
 }
 
 #[test]
@@ -70,7 +71,13 @@ fn run(steps: &[&str]) {
 }
 
 fn run_script(name: &str, arguments: &[&str]) {
+    run_script_with(name, arguments, None);
+}
+
+/// Without an `image`, the chart runs the server under test.
+fn run_script_with(name: &str, arguments: &[&str], image: Option<&Path>) {
     kube::with_cluster(|mut command| {
+        command.envs(image.map(|archive| ("RELEASE_IMAGE", archive)));
         let status = command.arg(kube::script(name)).args(arguments).status();
         let status = status.expect("setpriv runs");
         assert!(status.success(), "{status}");

@@ -1,7 +1,7 @@
 //! Tests the files in `packaging` with real third-party programs. The scripts are in
 //! `chaos-tests/packaging`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use chaos_tests::dev_cluster::binary;
@@ -24,8 +24,20 @@ fn the_release_files_install_on_a_clean_debian() {
 }
 
 #[test]
+fn a_release_is_signed_and_published_to_a_registry() {
+    run("publish.sh", &["STRONGROOM_DIST", "STRONGROOM_PUBLISHING_PATH", "REGISTRY_BIN"]);
+}
+
+#[test]
 fn cargo_install_from_git_runs_the_tour() {
     run("cargo-install.sh", &[]);
+}
+
+/// Returns the image archive that `cargo xtask dist` has written.
+pub(super) fn release_image() -> PathBuf {
+    let version = env!("CARGO_PKG_VERSION");
+    let name = format!("strongroom-{version}-linux-{}.oci.tar", std::env::consts::ARCH);
+    tool("STRONGROOM_DIST").join(name)
 }
 
 /// Runs a script in its own network, mount and process namespaces, which end with the test.
