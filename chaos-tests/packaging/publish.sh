@@ -68,7 +68,7 @@ for _ in 1 2; do
     publish $key dist $registry
     verify_registry
 done
-rejects '' cosign verify --key keys/RSA.pub --private-infrastructure "$registry/strongroom:$version"
+rejects 'no matching' cosign verify --key keys/RSA.pub --private-infrastructure "$registry/strongroom:$version"
 helm template "strongroom-$version.tgz" | grep "image: \"$registry/strongroom:$version\""
 [ "$(skopeo inspect --format '{{.Digest}}' "oci-archive:$(echo dist/*.oci.tar)")" = \
     "$(skopeo inspect --format '{{.Digest}}' "docker://$registry/strongroom:$version")" ] || fail "another image was published"

@@ -4,7 +4,7 @@ use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey, SigningInput, file, spki_from_pem};
 use crypto::sign::OperatorKey;
 use crypto::x509::{self, Chain, Subject};
-use model_types::{Algorithm, Encoding, KeyFormat, SubjectName};
+use model_types::{Algorithm, CertificateUsage, Encoding, KeyFormat, SubjectName, SubjectRules};
 
 pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
     SecretBytes::from_zeroizing(bytes.to_vec().into())
@@ -110,8 +110,26 @@ pub(crate) fn certificate_request(bytes: &[u8]) -> bool {
         let pem = x509::request_pem("", bytes).expect("a request can be encoded");
         assert_eq!(x509::CertificateRequest::parse_pem(&pem).unwrap().names, request.names);
     });
-    let certificate = x509::CertificateFacts::parse(bytes);
+    let certificate =
+        x509::CertificateFacts::parse(bytes).inspect(|(facts, _)| apply_limits(&facts.limits));
     request.is_ok() | certificate.is_some_and(|(facts, _)| facts.has_issued(bytes))
+}
+
+/// Compares a name of each form with a certificate's name constraints, which are interpreted only
+/// then. A name may be rejected only if the certificate has a limit to show for it.
+fn apply_limits(limits: &x509::IssuerLimits) {
+    let has_limits = !limits.entries().is_empty();
+    for text in ["*.shop.example", "10.0.0.1", "::1", "spiffe://a.shop.example/b", "a@shop.example"]
+    {
+        let name = SubjectName::parse(text).expect("the names are valid");
+        let holder = x509::Holder::EndEntity {
+            common_name: Some(&name),
+            names: std::slice::from_ref(&name),
+            usages: &[CertificateUsage::Server],
+            rules: &SubjectRules::default(),
+        };
+        assert!(limits.violation(&holder).is_none() || has_limits);
+    }
 }
 
 /// Parses the input as a name in a certificate. Its canonical form must not change again.
