@@ -6,8 +6,8 @@
 replicas: 3
 
 image:
-  # No image is published. This is the name that the `docker build` in README.md ("The image") produces:
-  # load that image onto every host, or push it to your registry and set its name here.
+  # No image is published. README.md ("The image") says how to get one with this name: load it onto every
+  # host, or push it to your registry and set its name here. `cargo xtask publish` sets it in the chart that it pushes.
   repository: strongroom
   # Defaults to the chart's appVersion.
   tag: ""

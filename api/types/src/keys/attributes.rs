@@ -30,7 +30,7 @@ pub struct Link {
 }
 
 /// A key's new attributes and links, which replace all of its current ones. Together they may have
-/// 128 entries and 4 KiB.
+/// 128 entries and 16 KiB.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
