@@ -42,7 +42,7 @@ while read -r root type options; do
     fi
 done <<<"$hierarchies"
 
-mkdir -p "$FOLDER/host$host"/{lib,log,cni,sysctl}
+mkdir -p "$FOLDER/host$host"/{lib,log,cni,manifests,sysctl}
 cd "$FOLDER/host$host"
 mount --bind lib /var/lib
 mount --bind log /var/log
@@ -88,6 +88,7 @@ imageGCHighThresholdPercent: 100
 makeIPTablesUtilChains: false
 oomScoreAdj: 0
 resolvConf: ""
+staticPodPath: $PWD/manifests
 volumePluginDir: $PWD/plugins
 END
 

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Usage: image.sh ARCHIVE NAME ENTRYPOINT PROGRAM...
 # Writes an image of programs on this machine and their libraries, in the format of `docker save`.
+# If IMAGE_FILES names a folder, its contents are added at the root.
 set -euo pipefail
 archive=$1 name=$2 entrypoint=$3
 
@@ -14,6 +15,7 @@ for program in "${@:4}"; do
     done
 done
 cp "$work"/root/lib/ld-* "$work/root/lib64"
+[ -z "${IMAGE_FILES-}" ] || cp -r "$IMAGE_FILES/." "$work/root"
 tar --create --mode a+rX --file "$work/layer.tar" --directory "$work/root" .
 cat >"$work/config.json" <<END
 {"os": "linux", "architecture": "$(dpkg --print-architecture)", "config": {"Entrypoint": $entrypoint, "Env": ["PATH=/bin"]},

@@ -43,7 +43,7 @@ const CHECKS: [Step; 14] = [
         let python = tools::python()?;
         run(&mut program(&python, &["helm/check.py"]))?;
         run(&mut program(&python, &["docker/check.py"]))?;
-        let scripts = "packaging/*.sh packaging/debian/p* chaos-tests/packaging/*.sh helm/strongroom/examples/*.sh chaos-tests/kubernetes/sealed.sh chaos-tests/kubernetes/manual.sh node/src/commands/setup/*.sh";
+        let scripts = "packaging/*.sh packaging/debian/p* chaos-tests/packaging/*.sh helm/strongroom/examples/*.sh chaos-tests/kubernetes/sealed.sh chaos-tests/kubernetes/manual.sh chaos-tests/kubernetes/pods.sh node/src/commands/setup/*.sh";
         let lint = format!(
             "\"$0\" --severity warning --external-sources --source-path SCRIPTDIR {scripts}"
         );

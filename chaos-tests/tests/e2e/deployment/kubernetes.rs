@@ -66,6 +66,11 @@ fn the_manual_installs_and_restores_two_sites_and_an_arbiter() {
     run_script("manual.sh", &["install_sites", "lose_everything", "restore_sites"]);
 }
 
+#[test]
+fn the_manuals_pods_run() {
+    run_script("pods.sh", &[]);
+}
+
 fn run(steps: &[&str]) {
     run_script("scenario.sh", steps);
 }
