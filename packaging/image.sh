@@ -50,7 +50,8 @@ configure_base() {
     printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' >base/etc/nsswitch.conf
     rm -rf base/var/run
     ln -s /run base/var/run
-    chmod -R u=rwX,go=rX base
+    ln -s mawk base/usr/bin/awk
+    chmod -R u=rwX,go=rX,a-s base
     chmod 1777 base/tmp base/var/tmp
 }
 

@@ -16,13 +16,27 @@ digest=$(jq --raw-output '.manifests[0].digest' "$work/image/index.json")
 image=$registry/strongroom
 chart=$registry/charts/strongroom
 
-if published=$(crane digest "$image:$version" 2>"$work/error"); then
-    [ "$published" = "$digest" ] || fail "$image:$version exists with other contents. A release must have a new version"
-else
+# Prints the digest of a repository's tag for this version, or nothing if there is no such tag.
+published_digest() {
     # Some registries report a repository that does not exist yet as denied.
-    grep --quiet --extended-regexp 'MANIFEST_UNKNOWN|NAME_UNKNOWN|NOT_FOUND|DENIED' "$work/error" ||
-        fail "cannot read $image. Check the name, and log in with \`docker login\` or \`crane auth login\`: $(tail -n 1 "$work/error")"
-fi
+    crane digest "$1:$version" 2>"$work/error" ||
+        grep --quiet --extended-regexp 'MANIFEST_UNKNOWN|NAME_UNKNOWN|NOT_FOUND|DENIED' "$work/error" ||
+        fail "cannot read $1. Check the name, and log in with \`docker login\` or \`crane auth login\`: $(tail -n 1 "$work/error")"
+}
+
+# Unlike crane and cosign, Helm does not fall back to HTTP for a registry on this machine.
+helm_with_registry() {
+    helm "$@" >"$work/helm.log" 2>&1 ||
+        { [[ $registry =~ ^(localhost|127\.0\.0\.1): ]] && helm "$@" --plain-http >"$work/helm.log" 2>&1; } ||
+        fail "\`helm $1\` failed: $(cat "$work/helm.log")"
+}
+
+sign_and_verify() {
+    sign sign "$1"
+    cosign verify --key "$public_key" --trusted-root "$work/root.json" --private-infrastructure "$1" >/dev/null
+}
+
+refuse_to_replace() { fail "$1:$version exists with other contents. A release must have a new version"; }
 
 # The published chart must pull the published image, and not a local one.
 tar --extract --file "$dist/strongroom-$version.tgz" --directory "$work"
@@ -30,23 +44,24 @@ sed --in-place "s|^  repository: strongroom$|  repository: \"$image\"|" "$work/s
 [[ $(helm template "$work/strongroom") == *"image: \"$image:$version\""* ]] || fail "the chart does not name $image"
 helm package "$work/strongroom" --destination "$work" >/dev/null
 
-sign_and_verify() {
-    sign sign "$1"
-    cosign verify --key "$public_key" --trusted-root "$work/root.json" --private-infrastructure "$1" >/dev/null
-}
+image_digest=$(published_digest "$image")
+[ "${image_digest:-$digest}" = "$digest" ] || refuse_to_replace "$image"
+chart_digest=$(published_digest "$chart")
+if [ -n "$chart_digest" ]; then
+    # A chart's digest depends on the time of packaging, so compare its files.
+    helm_with_registry pull "oci://$chart@$chart_digest" --untar --untardir "$work/published"
+    diff --recursive "$work/published/strongroom" "$work/strongroom" || refuse_to_replace "$chart"
+fi
 
-# The image gets its tag last, so that the tag never names an unsigned image.
 crane push "$work/image" "$image@$digest"
 sign_and_verify "$image@$digest"
-crane tag "$image@$digest" "$version"
-
-push_chart() { helm push "$work/strongroom-$version.tgz" "oci://$registry/charts" "$@" 2>&1; }
-# Unlike crane and cosign, Helm does not fall back to HTTP for a registry on this machine.
-pushed=$(push_chart) ||
-    { [[ $registry =~ ^(localhost|127\.0\.0\.1): ]] && pushed=$(push_chart --plain-http); } ||
-    fail "cannot push the chart: $pushed"
-chart_digest=$(sed -n 's/^Digest: //p' <<<"$pushed")
+if [ -z "$chart_digest" ]; then
+    helm_with_registry push "$work/strongroom-$version.tgz" "oci://$registry/charts"
+    chart_digest=$(sed -n 's/^Digest: //p' "$work/helm.log")
+fi
 sign_and_verify "$chart@$chart_digest"
+# The tag comes last. It then never names an unsigned image, and a failed run can be repeated with a rebuilt image.
+crane tag "$image@$digest" "$version"
 
 echo "Published and signed:"
 echo "  $image:$version@$digest"

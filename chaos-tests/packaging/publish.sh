@@ -17,7 +17,7 @@ rejects() {
 sign() { "$ROOT/packaging/sign.sh" "$@"; }
 publish() { "$ROOT/packaging/publish.sh" "$@"; }
 verify_files() { (cd dist && follow docs/operating/deploy.md 'Verify a release'); }
-verify_registry() { grep -E '^(cosign verify|helm pull) ' "$ROOT/docs/operating/deploy.md" | bash -ex; }
+verify_registry() { grep -E '^(cosign verify|helm show) ' "$ROOT/docs/operating/deploy.md" | bash -ex; }
 
 # Usage: start_registry ADDRESS YAML
 start_registry() {
@@ -53,6 +53,7 @@ sign keys/RSA.key dist
 cp keys/RSA.pub dist/cosign.pub
 verify_files
 publish keys/RSA.key dist localhost:5000
+cp -R dist rsa
 
 # A key in the cluster
 cosign generate-key-pair --kms $key
@@ -63,20 +64,25 @@ sign $key dist
 verify_files
 rejects 'log in' publish $key dist $registry
 crane auth login registry.example --username maintainer --password password
-# The second run shows that a maintainer can repeat the command after a failure.
-for _ in 1 2; do
-    publish $key dist $registry
-    verify_registry
-done
+publish $key dist $registry
+verify_registry
+# A maintainer can repeat the command, which changes no digest.
+chart_digest=$(crane digest "$registry/charts/strongroom:$version")
+publish $key dist $registry
+publish keys/RSA.key rsa localhost:5000
+verify_registry
+[ "$(crane digest "$registry/charts/strongroom:$version")" = "$chart_digest" ] || fail "the chart was replaced"
 rejects 'no matching' cosign verify --key keys/RSA.pub --private-infrastructure "$registry/strongroom:$version"
-helm template "strongroom-$version.tgz" | grep "image: \"$registry/strongroom:$version\""
+helm template "oci://$registry/charts/strongroom" --version "$version" | grep "image: \"$registry/strongroom:$version\""
 [ "$(skopeo inspect --format '{{.Digest}}' "oci-archive:$(echo dist/*.oci.tar)")" = \
     "$(skopeo inspect --format '{{.Digest}}' "docker://$registry/strongroom:$version")" ] || fail "another image was published"
 
 # Changes after the signature
-crane mutate --label changed=true "$registry/strongroom:$version"
+helm push "dist/strongroom-$version.tgz" "oci://$registry/charts"
 rejects 'no signatures found' verify_registry
-rejects 'exists with other contents' publish $key dist $registry
+rejects "charts/strongroom:$version exists with other contents" publish $key dist $registry
+crane mutate --label changed=true "$registry/strongroom:$version"
+rejects "kms/strongroom:$version exists with other contents" publish $key dist $registry
 echo >>"dist/strongroom-$version.tgz"
 rejects FAILED verify_files
 rejects 'have changed' publish $key dist $registry

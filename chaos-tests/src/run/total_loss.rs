@@ -86,6 +86,10 @@ pub(super) async fn check_after_mixed_load(
     loss: TotalLoss,
     ciphertexts: Vec<Value>,
 ) -> Result<CheckResult, RunError> {
+    if ciphertexts.is_empty() {
+        let reason = "the mixed workload received no ciphertext".into();
+        return Ok(CheckResult::inconclusive(Check::Restore, reason));
+    }
     run.print("making new keys until the loss");
     let workload =
         WorkloadOptions { clients: FINAL_CLIENTS, rate: FINAL_RATE, ..Default::default() };
