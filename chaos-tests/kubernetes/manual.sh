@@ -160,6 +160,21 @@ change_a_file() {
     encrypt_with as_checkout invoices
 }
 
+replace_a_volume() {
+    local fix volume
+    fix=$(jq -r '.findings[].fix | select(contains("revoke-join-token"))' doctor.json)
+    eval "as_operator ${fix#strongroom }" >/dev/null
+    volume=$(kubectl get persistentvolume kms-2 --output 'jsonpath={.spec.local.path}')
+    kubectl cordon host2 >/dev/null
+    kubectl -n kms delete pod strongroom-1 --grace-period 1 >/dev/null
+    find "$volume" -mindepth 1 -delete
+    kubectl uncordon host2 >/dev/null
+    eventually fails_with uninitialised kubectl -n kms exec strongroom-1 -- strongroom health
+    type_in "$(block "Replace a pod's volume" sh)"
+    eventually status_is '.survives.nodes == 1 and (.nodes | length) == 3'
+    decrypts as_checkout orders
+}
+
 # Only the seal's key, the bucket and the secrets that the manual lists are left.
 lose_everything() {
     [ -z "${port_forward-}" ] || kill "$port_forward"

@@ -57,7 +57,8 @@ fn a_running_release_moves_to_sealed_nodes() {
 
 #[test]
 fn the_manual_installs_configures_and_restores_a_sealed_cluster() {
-    let steps = ["install", "configure", "change_a_file", "lose_everything", "restore"];
+    let steps =
+        ["install", "configure", "change_a_file", "replace_a_volume", "lose_everything", "restore"];
     run_script_with("manual.sh", &steps, Some(&release_image()));
 }
 
