@@ -240,7 +240,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every node serves in its role, and the cluster has its full fault tolerance.
+    /// Waits until every node serves in its role, the cluster has its full fault tolerance, and
+    /// its backup, if it has one, is up to date.
     pub async fn await_healthy(&self, limit: Duration) -> Result<(), RunError> {
         let poller = Poller::new(limit);
         while let Some(problem) = self.first_problem().await {
@@ -274,6 +275,12 @@ impl Cluster {
             && status.survives.zones == 0
         {
             return Some("the cluster does not tolerate the loss of a zone".into());
+        }
+        // With `backup_before_use`, new keys wait while the backup is behind. Under load, a backup
+        // that keeps up reports one second.
+        let backup = status.backups.as_ref().and_then(|backups| backups.continuous.as_ref());
+        if let Some(backup) = backup.filter(|backup| backup.lag_seconds > 1) {
+            return Some(format!("the backup is {} s behind", backup.lag_seconds));
         }
         let copies = status.kek.copies as usize;
         let holders = self.shape.kek_holders();
