@@ -44,6 +44,8 @@ unit_command() {
 
 # Starts `strongroom dev`. The arguments go before the command, for example to change the root directory.
 start_cluster() {
+    # The background job may not have emptied the log of an earlier cluster when the wait begins.
+    rm -f dev.log
     "$@" strongroom dev >dev.log 2>&1 &
     eventually grep -q 'source ' dev.log
 }

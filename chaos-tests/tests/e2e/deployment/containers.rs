@@ -163,10 +163,13 @@ async fn the_release_image_runs_the_tour_and_compose() {
     assert_eq!(settings(), of_dockerfile);
     let image_id = inspect("{{.Id}}");
 
+    until("the cluster is ready", BOOTSTRAP_TIMEOUT, || {
+        checkout.run_script("docker logs demo 2>&1").contains("source ")
+    })
+    .await;
     let tour = Manual::read("../README.md", "A tour").next("sh");
     let script = format!(
         "id -u
-        until [ -s strongroom-dev/env ] || ((SECONDS > 60)); do sleep 0.2; done
         trap 'echo failed: $BASH_COMMAND' ERR
         {tour}"
     );
