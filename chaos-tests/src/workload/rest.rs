@@ -30,6 +30,11 @@ pub(super) async fn send(
         let repeat = idempotency_key.map_or(Repeat::Never, |key| Repeat::WithKey(key.to_owned()));
         let response = node.send(request(command, &repeat)?).await?;
         (receipt, replayed) = (response.head().leaf, response.head().replayed);
+        // Such a version becomes primary at some later time, which a caller that retries can wait
+        // for. A single attempt records the response as it is.
+        if idempotency_key.is_some() && is_rotation_awaiting_backup(command, &response) {
+            return Ok(Reply { is_retryable: true, ..Outcome::Unknown.into() });
+        }
         interpret(command, &response)
     };
     let reply = exchange.await.unwrap_or_else(|error| classify_error(command.action(), &error));
@@ -105,6 +110,11 @@ fn request(command: &Command, repeat: &Repeat) -> Result<Request, Error> {
     }
 }
 
+fn is_rotation_awaiting_backup(command: &Command, response: &Response) -> bool {
+    command.action() == Action::Rotate
+        && response.json().is_ok_and(|key: Key| key.backed_up == Some(false))
+}
+
 fn interpret(command: &Command, response: &Response) -> Result<Reply, Error> {
     let mut value = None;
     let observed = match command {
@@ -131,14 +141,7 @@ fn interpret(command: &Command, response: &Response) -> Result<Reply, Error> {
         Command::Manage {
             action: Action::EnableVersion(_) | Action::DisableVersion(_), ..
         } => response.json().map(|_: wire::Version| ObservedResponse::Done)?,
-        Command::Manage { action, .. } => {
-            let key: Key = response.json()?;
-            // The new version becomes primary at some later time, when it is backed up.
-            if *action == Action::Rotate && key.backed_up == Some(false) {
-                return Ok(Reply { is_retryable: true, ..Outcome::Unknown.into() });
-            }
-            observed_key(&key)
-        }
+        Command::Manage { .. } => observed_key(&response.json()?),
     };
     Ok(Reply { value, ..Outcome::Ok(observed).into() })
 }
