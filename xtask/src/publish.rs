@@ -36,7 +36,7 @@ pub(crate) fn signed_dist(key: &SigningKey) -> Outcome<PathBuf> {
 }
 
 pub(crate) fn publish(registry: &Registry, key: &SigningKey) -> Outcome {
-    // The image's label names the last commit as its source.
+    // The image is labelled with the current commit, which would be false with uncommitted changes.
     let changes = read(&mut program("git", &["status", "--short"]))?;
     if !changes.is_empty() {
         return Err(Failure(format!("commit or remove these changes first:\n{changes}")));

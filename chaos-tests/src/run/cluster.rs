@@ -98,7 +98,8 @@ impl Cluster {
         let mut nodes = Vec::new();
         for node in &description.nodes {
             adjust_config(&node.config)?;
-            // The previous release cannot back up to a bucket, so the upgrade configures it.
+            // The previous release rejects a bucket in its configuration. If the nodes start on it,
+            // the `upgrade` fault adds the bucket later.
             if let Some(destination) = destination.as_ref().filter(|_| previous.is_none()) {
                 destination.configure(&node.config)?;
             }
@@ -276,8 +277,8 @@ impl Cluster {
         {
             return Some("the cluster does not tolerate the loss of a zone".into());
         }
-        // With `backup_before_use`, new keys wait while the backup is behind. Under load, a backup
-        // that keeps up reports one second.
+        // With `backup_before_use`, new keys wait while the backup is behind. The lag is rounded
+        // up, so under load even a working backup reports one second.
         let backup = status.backups.as_ref().and_then(|backups| backups.continuous.as_ref());
         if let Some(backup) = backup.filter(|backup| backup.lag_seconds > 1) {
             return Some(format!("the backup is {} s behind", backup.lag_seconds));

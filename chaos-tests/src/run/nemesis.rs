@@ -79,7 +79,8 @@ async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), Run
     let follows_fault = run.observations().faults.last().is_some_and(|it| it.kind != kind.name());
     if (is_planned || is_simple && kind.needs_signing_token()) && follows_fault {
         sleep(SETTLE_TIME).await;
-        // A backup that the last fault has stopped may report its lag only now.
+        // Check again: if the previous fault stalled the backup, the status needs over a second to
+        // show that as a lag.
         run.cluster.await_healthy(super::RECOVERY_TIMEOUT).await?;
     }
     let record = run_fault(run, scheduled, &OuterFaults::default()).await?;

@@ -1,7 +1,7 @@
 //! Runs a scenario that ends with the loss of every node, disk and HSM under load, and a restore.
 //!
-//! The loss has its own workload, which never undoes a revocation. It either runs during the faults,
-//! or follows the mixed workload.
+//! The nodes are destroyed under [`BackupLoad`], a workload that never undoes a revocation. It either
+//! runs during the faults, or starts after the usual mixed workload has ended.
 
 use std::fs;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::random::Random;
 use crate::scenario::TotalLoss;
 use crate::workload::{BackupLoad, Caller, Value, WorkloadOptions, decrypt_all};
 
-/// The workload that runs until the loss if the faults had the mixed workload.
+/// The size of the [`BackupLoad`] that runs between the mixed workload and the loss of the nodes.
 const FINAL_CLIENTS: u32 = 12;
 const FINAL_RATE: u32 = 100;
 

@@ -30,8 +30,8 @@ pub(super) async fn send(
         let repeat = idempotency_key.map_or(Repeat::Never, |key| Repeat::WithKey(key.to_owned()));
         let response = node.send(request(command, &repeat)?).await?;
         (receipt, replayed) = (response.head().leaf, response.head().replayed);
-        // Such a version becomes primary at some later time, which a caller that retries can wait
-        // for. A single attempt records the response as it is.
+        // A new key version becomes primary only when it is backed up, so until then the rotation
+        // is unfinished. Callers that retry, which send an idempotency key, ask again for its result.
         if idempotency_key.is_some() && is_rotation_awaiting_backup(command, &response) {
             return Ok(Reply { is_retryable: true, ..Outcome::Unknown.into() });
         }

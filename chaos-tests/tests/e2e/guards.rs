@@ -9,7 +9,8 @@ use crate::e2e::support::pytest::{pytest, pytest_on};
 
 /// The name of the signing token and of the namespace that may use it, as in `world.py`.
 const SIGNING_TOKEN: &str = "guards";
-/// Each link needs an object of its own. A walk makes at most 17, and the test of quotas walks twice.
+/// How many private keys the signing token holds. Each can be linked once. A random sequence of
+/// operations links at most 17, and the test of quotas runs two sequences.
 const LINKABLE_OBJECTS: u8 = 34;
 
 fn signing_token() -> SigningToken {
