@@ -13,6 +13,7 @@ pub(crate) mod login;
 pub(crate) mod machine;
 pub(crate) mod namespace;
 pub(crate) mod namespace_scan;
+pub(crate) mod pending_request;
 pub(crate) mod policy;
 pub(crate) mod revocation;
 pub(crate) mod session;

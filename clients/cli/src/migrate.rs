@@ -13,6 +13,7 @@ use serde::Serialize;
 use wire::{Code, Export, MigrateKey, MigratedVersion, Span, Time, Word};
 
 use self::source::{VaultServer, read_backup_file};
+use crate::access::pending_request::save_if_pending;
 use crate::display::notice::notice;
 use crate::display::output::{count, rows};
 use crate::{CliError, GlobalOptions};
@@ -145,7 +146,8 @@ impl VaultMigration {
             let body =
                 MigrateKey { export, first_version, versions: sealed, finish, ..settings(backup) };
             if !self.dry_run {
-                let key = target.client.migrate_key(name, &body).await?;
+                let migrated = target.client.migrate_key(name, &body).await;
+                let key = migrated.map_err(|error| save_if_pending(error, &body))?;
                 crate::key::show::explain_late_backup(key.backed_up);
             } else if first_version <= present + 1 {
                 // Later batches would depend on this one, so the cluster cannot check them.

@@ -57,15 +57,14 @@ pub(crate) fn describe(
                 .map(serde_json::from_str::<Value>)
                 .transpose()
                 .map_err(|_| Error::Invalid("the body must be JSON".into()))?;
-            let remove = |pointer: &&str| {
+            let mut secret_fields = possible_secret_fields(body.as_ref());
+            secret_fields.retain(|pointer| {
                 let field = body
                     .as_mut()
                     .and_then(|body| body.pointer_mut(pointer))
                     .filter(|field| !field.is_null());
                 field.map(|field| *field = "(secret)".into()).is_some()
-            };
-            let secret_fields =
-                SECRET_FIELDS.into_iter().filter(remove).map(str::to_owned).collect();
+            });
             RequestDescription {
                 method: Some(method.clone()),
                 path: Some(path.clone()),
@@ -95,6 +94,13 @@ pub(crate) fn describe(
         ));
     }
     Ok(text)
+}
+
+/// Returns [`SECRET_FIELDS`], and a pointer to the material of each version in a migration.
+fn possible_secret_fields(body: Option<&Value>) -> Vec<String> {
+    let versions = body.and_then(|body| body["versions"].as_array()).map_or(0, Vec::len);
+    let of_versions = (0..versions).map(|index| format!("/versions/{index}/sealed"));
+    SECRET_FIELDS.into_iter().map(str::to_owned).chain(of_versions).collect()
 }
 
 #[test]

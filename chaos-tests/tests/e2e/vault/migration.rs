@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use wire::{Bytes64, Minting, Time};
 
 use super::{DATA, VaultCaller};
+use crate::e2e::approvals::{Team, approve};
 use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::{TestCaller, one_node, text};
 
@@ -91,6 +92,36 @@ async fn a_repeat_follows_trimming_and_keeps_stricter_settings() {
     assert_eq!([&key["min_available_version"], &key["min_decryption_version"]], [2, 3]);
     let lowered = vault.outcome("PUT transit/keys/k/config", json!({"min_decryption_version": 1}));
     assert!(lowered.await.starts_with("400"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migration_and_an_import_are_executed_from_their_saved_requests() {
+    let team = Team::start(1).await;
+    let folder = team.cluster.folder();
+    run_cli(&team.cluster, "approval-rule put imports --operation import_key --approvals 1", 0);
+    fs::write(folder.join("k.backup"), backup(2, 3, 0)).unwrap();
+    fs::write(folder.join("aes.key"), [0xa7; 32]).unwrap();
+    for (command, key, pointer) in [
+        ("migrate vault --backup k.backup", "k", "/versions/2/sealed"),
+        ("key import aes aes.key --algorithm aes-256-gcm", "aes", "/sealed"),
+    ] {
+        let printed = run_cli(&team.cluster, command, 2);
+        let execute = printed.split("`strongroom ").nth(2).unwrap().split('`').next().unwrap();
+        let ["approval", "execute", id, "--secrets", file] =
+            execute.split(' ').collect::<Vec<_>>()[..]
+        else {
+            panic!("{printed}");
+        };
+        let saved: Value = serde_json::from_slice(&fs::read(folder.join(file)).unwrap()).unwrap();
+        let pending = team.bob.call(&format!("GET /v1/approvals/{id}")).await.ok();
+        let sealed = text(saved.pointer(pointer).unwrap());
+        assert!(!pending.to_string().contains(sealed), "{pending}");
+
+        approve(&team.bob, &pending).await.ok();
+        run_cli(&team.cluster, &format!("approval execute {id}"), 2);
+        run_cli(&team.cluster, execute, 0);
+        assert_eq!(team.ann.call(&format!("GET /v1/keys/{key}")).await.ok()["state"], "enabled");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -17,6 +17,7 @@ use wire::{
 };
 
 use super::show;
+use crate::access::pending_request::save_if_pending;
 use crate::choice::one_of;
 use crate::display::output::notice;
 use crate::display::target::STDIO_PATH;
@@ -89,7 +90,8 @@ impl Import {
             material_expires_at: self.material_expires_at,
             new_version: self.new_version,
         };
-        show::key(global, &client.import_key(&self.name, &body).await?)
+        let imported = client.import_key(&self.name, &body).await;
+        show::key(global, &imported.map_err(|error| save_if_pending(error, &body))?)
     }
 
     fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, CliError> {
