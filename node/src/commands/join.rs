@@ -94,7 +94,7 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
     if node.unattended && !replace {
         print_stderr(format_args!(
             "{} joins by itself: its configuration has [bootstrap] or [join], so the given peers and \
-             token are not used",
+             token are not used. To use them, pass --replace",
             node.name
         ));
         return Ok(report_progress(&admin, true).await?);

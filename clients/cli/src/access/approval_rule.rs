@@ -152,5 +152,5 @@ fn table(rules: &[ApprovalRule]) -> Table {
         ]
     };
     rows(["ID", "APPROVALS", "FROM", "EXPIRES AFTER", "EXEMPT", "COVERS"], rules.iter().map(row))
-        .when_empty("this scope has no approval rules; `--cluster` lists those of the cluster")
+        .when_empty("this scope has no approval rules; the cluster and each namespace have their own, which `--cluster` and `--namespace` select")
 }

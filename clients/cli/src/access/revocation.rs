@@ -64,8 +64,9 @@ impl PrincipalCommand {
         let body = RevokePrincipal { principal, not_before };
         let client = global.client()?;
         client.revoke_principal(&body).await?;
+        let issued = not_before.map_or_else(|| "later".into(), |time| format!("after {time}"));
         notice(format!(
-            "revoked {}; a credential that is issued later is valid, unless you also remove its \
+            "revoked {}; a credential that is issued {issued} is valid, unless you also remove its \
              bindings and policies",
             body.principal
         ));
