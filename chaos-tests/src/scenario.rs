@@ -202,8 +202,13 @@ impl Scenario {
                 "cluster.standbys must be set to use [region_loss]",
             ));
         }
-        if self.total_loss.is_some() {
+        if let Some(loss) = self.total_loss {
             check_range("workload.clients", clients.into(), BackupLoad::CLIENTS_MIN..=256)?;
+            if loss.same_chain && loss.mixed_workload {
+                return Err(ScenarioError::Cluster(
+                    "[total_loss] must not have both `same_chain` and `mixed_workload`",
+                ));
+            }
             if self.region_loss.is_some() {
                 return Err(ScenarioError::Cluster(
                     "a scenario must not have both [region_loss] and [total_loss]",
@@ -326,6 +331,7 @@ mod tests {
             ("cluster = { nodes = 1, zones = ['a'], arbiter = 'c', hsm = 'softhsm' }".into(), "P5"),
             ("region_loss.lag = '1s'".into(), "cluster.standbys must be set"),
             ("total_loss.after = '1s'\nworkload.clients = 2".into(), "from 6 to 256"),
+            ("[total_loss]\nafter = '1s'\nsame_chain = true\nmixed_workload = true".into(), "both"),
             (fault("kind = 'full_bucket', target = 'all'"), "needs [total_loss]"),
             (format!("total_loss.after = '1s'\n{}", fault("kind = 'upgrade'")), "mixed_workload"),
             (fault("kind = 'resets', peers = 'zone:x'"), "zone \"x\""),

@@ -19,6 +19,9 @@ const VERSIONS_MIN: usize = 20;
 pub struct RestoredData {
     /// For each acknowledged ciphertext, its key and version, and the result of decrypting it.
     pub decryptions: Vec<(String, Outcome)>,
+    /// The same for a workload that ended before the loss. These do not count towards
+    /// `VERSIONS_MIN`, because they do not show that recent key versions are backed up.
+    pub earlier_decryptions: Vec<(String, Outcome)>,
     /// Each revocation, with the description of its key, or with the result of decrypting with its
     /// key version or as its principal.
     pub revocations: Vec<(Operation, Outcome)>,
@@ -29,7 +32,8 @@ pub struct RestoredData {
 /// Checks the responses of a cluster whose predecessor was destroyed at `lost_at`.
 pub fn check(lost_at: Nanos, data: &RestoredData) -> CheckResult {
     let mut violations = Vec::new();
-    for (version, outcome) in &data.decryptions {
+    let decryptions = || data.decryptions.iter().chain(&data.earlier_decryptions);
+    for (version, outcome) in decryptions() {
         if !matches!(outcome, Outcome::Ok(ObservedResponse::Used { .. })) {
             violations.push(Violation::from(format!(
                 "Decrypting an acknowledged ciphertext of {version} gives `{outcome}`."
@@ -59,20 +63,24 @@ pub fn check(lost_at: Nanos, data: &RestoredData) -> CheckResult {
             operations: vec![revocation.clone()],
         }));
     }
-    let versions: BTreeSet<_> = data.decryptions.iter().map(|(version, _)| version).collect();
+    let recent_versions = count_versions(data.decryptions.iter());
     if violations.is_empty()
-        && let Some(reason) = missing_evidence(versions.len(), &required, data.working_principals)
+        && let Some(reason) = missing_evidence(recent_versions, &required, data.working_principals)
     {
         return CheckResult::inconclusive(Check::Restore, reason);
     }
     let summary = format!(
         "{} ciphertexts of {} key versions, {} revocations older than 5 s; oldest lost revocation: {}",
-        count(data.decryptions.len()),
-        count(versions.len()),
+        count(decryptions().count()),
+        count(count_versions(decryptions())),
         count(required.len()),
         oldest_loss.map_or_else(|| "none".into(), duration)
     );
     CheckResult::new(Check::Restore, summary, violations)
+}
+
+fn count_versions<'a>(decryptions: impl Iterator<Item = &'a (String, Outcome)>) -> usize {
+    decryptions.map(|(version, _)| version).collect::<BTreeSet<_>>().len()
 }
 
 fn is_in_force(revocation: Action, outcome: &Outcome) -> bool {
@@ -127,6 +135,7 @@ mod tests {
         let key = |phase| Outcome::Ok(ObservedResponse::Key { phase, primary: 1 });
         let intact = RestoredData {
             decryptions: (0..VERSIONS_MIN).map(|number| (number.to_string(), used(1))).collect(),
+            earlier_decryptions: vec![("earlier".into(), used(1))],
             revocations: vec![
                 (done(Action::Disable, 0), key(Phase::Disabled)),
                 (done(Action::DisableVersion(1), 0), rejected("wrong_state")),
@@ -146,7 +155,15 @@ mod tests {
             verdict(&|data| data.decryptions[0].1 = rejected("not_found")),
             Verdict::Violation
         );
+        assert_eq!(
+            verdict(&|data| data.earlier_decryptions[0].1 = rejected("not_found")),
+            Verdict::Violation
+        );
         assert_eq!(verdict(&|data| data.decryptions.truncate(1)), Verdict::Inconclusive);
+        assert_eq!(
+            verdict(&|data| data.earlier_decryptions = data.decryptions.split_off(1)),
+            Verdict::Inconclusive
+        );
         assert_eq!(verdict(&|data| data.working_principals = 0), Verdict::Inconclusive);
         for (index, undone) in [key(Phase::Enabled), used(1), used(1), used(1)].iter().enumerate() {
             assert_eq!(

@@ -141,7 +141,7 @@ async fn check_restore(
     let mut data = lost.load.read_back(&client, &lost.history).await;
     run.progress.set_length(earlier.len() as u64);
     let show_progress = |done| run.progress.set_position(done as u64);
-    data.decryptions.extend(decrypt_all(&client, earlier, show_progress).await);
+    data.earlier_decryptions = decrypt_all(&client, earlier, show_progress).await;
     checks::restore::check(lost.lost_at, &data)
 }
 
