@@ -18,10 +18,12 @@ chart=$registry/charts/strongroom
 
 # Prints the digest of a repository's tag for this version, or nothing if there is no such tag.
 published_digest() {
-    # Some registries report a repository that does not exist yet as denied.
-    crane digest "$1:$version" 2>"$work/error" ||
-        grep --quiet --extended-regexp 'MANIFEST_UNKNOWN|NAME_UNKNOWN|NOT_FOUND|DENIED' "$work/error" ||
+    crane digest "$1:$version" 2>"$work/error" && return
+    # Some registries report a repository that does not exist yet as denied, so the list of tags must agree.
+    if ! grep --quiet --extended-regexp 'MANIFEST_UNKNOWN|NAME_UNKNOWN|NOT_FOUND|DENIED' "$work/error" ||
+        grep --quiet --line-regexp --fixed-strings "$version" <(crane ls "$1" 2>/dev/null); then
         fail "cannot read $1. Check the name, and log in with \`docker login\` or \`crane auth login\`: $(tail -n 1 "$work/error")"
+    fi
 }
 
 # Unlike crane and cosign, Helm does not fall back to HTTP for a registry on this machine.

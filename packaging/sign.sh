@@ -1,10 +1,11 @@
 #!/bin/bash
 # Usage: sign.sh KEY [FOLDER]
-# Signs the checksums in the FOLDER of `cargo xtask dist`. Without a folder, it only checks the key.
+# Signs the checksums in the FOLDER of `cargo xtask dist`. Without a folder, it only checks that the key can sign.
 key=$1
 . "$(dirname "$0")/signing.sh"
-[ $# -gt 1 ] || exit 0
-checksums=$2/SHA256SUMS
+# The trial signature is on a text that no one can mistake for checksums.
+echo 'A test of the release key' >"$work/SHA256SUMS"
+checksums=${2:-$work}/SHA256SUMS
 
 sign sign-blob --bundle "$work/bundle.json" "$checksums"
 # Both OpenSSL and cosign verify a bare signature, but only cosign reads a bundle.

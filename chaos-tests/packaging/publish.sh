@@ -35,7 +35,7 @@ auth: {htpasswd: {realm: test, path: users}}'
 start_registry 127.0.0.1:5000 'http: {}'
 start_cluster
 # shellcheck source=/dev/null
-. strongroom-dev/vault.env
+. strongroom-dev/vault.env && . strongroom-dev/env
 cp -R "$STRONGROOM_DIST" dist
 rm -f dist/SHA256SUMS.sig
 
@@ -60,6 +60,10 @@ cosign generate-key-pair --kms $key
 cp cosign.pub dist
 rejects 'Error verifying data' verify_files
 rejects 'must be signed' publish $key dist $registry
+sign $key
+strongroom key disable releases
+rejects disabled sign $key
+strongroom key enable releases
 sign $key dist
 verify_files
 rejects 'log in' publish $key dist $registry
@@ -76,6 +80,12 @@ rejects 'no matching' cosign verify --key keys/RSA.pub --private-infrastructure 
 helm template "oci://$registry/charts/strongroom" --version "$version" | grep "image: \"$registry/strongroom:$version\""
 [ "$(skopeo inspect --format '{{.Digest}}' "oci-archive:$(echo dist/*.oci.tar)")" = \
     "$(skopeo inspect --format '{{.Digest}}' "docker://$registry/strongroom:$version")" ] || fail "another image was published"
+
+# A registry that denies reading a tag must not get another chart with that tag.
+mkdir denying
+printf '#!/bin/sh\n[ "$1" != digest ] || { echo DENIED >&2; exit 1; }\nexec %s "$@"\n' "$(command -v crane)" >denying/crane
+chmod +x denying/crane
+PATH=$PWD/denying:$PATH rejects 'cannot read' publish $key dist $registry
 
 # Changes after the signature
 helm push "dist/strongroom-$version.tgz" "oci://$registry/charts"

@@ -2,6 +2,7 @@
 //! The scripts in `packaging` call cosign, crane and Helm.
 
 use std::ffi::OsString;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
@@ -13,6 +14,9 @@ use crate::{dist, tools};
 pub(crate) const KEY_HELP: &str = "The ECDSA P-256 or RSA key that signs the release: a file from \
     `cosign generate-key-pair`, or one of cosign's URIs, such as hashivault://NAME for a key in a \
     Strongroom cluster";
+
+/// The file that `packaging/sign.sh` writes.
+const SIGNATURE: &str = "SHA256SUMS.sig";
 
 /// The absolute path of a key file, or a URI that cosign accepts.
 #[derive(Clone)]
@@ -31,7 +35,7 @@ pub(crate) fn signed_dist(key: &SigningKey) -> Outcome<PathBuf> {
     run(&mut script("sign.sh", key)?)?;
     let out = dist::dist()?;
     run(script("sign.sh", key)?.arg(&out))?;
-    println!("Signed the checksums in {}", out.join("SHA256SUMS.sig").display());
+    println!("Signed the checksums in {}", out.join(SIGNATURE).display());
     Ok(out)
 }
 
@@ -42,7 +46,12 @@ pub(crate) fn publish(registry: &Registry, key: &SigningKey) -> Outcome {
         return Err(Failure(format!("commit or remove these changes first:\n{changes}")));
     }
     let out = signed_dist(key)?;
-    run(script("publish.sh", key)?.arg(out).arg(&registry.0))
+    let outcome = run(script("publish.sh", key)?.arg(&out).arg(&registry.0));
+    if outcome.is_err() {
+        // The registry may have other files of this version, so these must not pass for the release.
+        fs::remove_file(out.join(SIGNATURE))?;
+    }
+    outcome
 }
 
 fn script(name: &str, key: &SigningKey) -> Outcome<Command> {
