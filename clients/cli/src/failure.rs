@@ -84,7 +84,8 @@ impl CliError {
             notice(format!("request id: {request_id}"));
             if let Some(id) = problem.approval.as_ref().map(|it| &it.id) {
                 notice(format!(
-                    "tip: ask an approver to run `strongroom approval approve {id}`. Then repeat this command"
+                    "tip: ask an approver to run `strongroom approval approve {id}`. Then repeat this command. \
+                     If it has a relative date or an operator's signature, run `strongroom approval execute {id}` instead"
                 ));
             }
         }

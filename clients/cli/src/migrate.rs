@@ -10,7 +10,7 @@ use crypto::key::file::{VaultBackup, VaultVersion};
 use model_types::limits::MIGRATED_VERSIONS_MAX;
 use model_types::{Family, KeyName, migration_info};
 use serde::Serialize;
-use wire::{Code, Export, MigrateKey, MigratedVersion, Span, Time, Word};
+use wire::{Code, Export, MigrateKey, MigratedVersion, Span, Time, Version, Word};
 
 use self::source::{VaultServer, read_backup_file};
 use crate::access::pending_request::save_if_pending;
@@ -136,18 +136,28 @@ impl VaultMigration {
         };
         let migration = existing.and_then(|key| key.migration);
         let present = migration.map_or(0, |it| it.last_version);
+        let stored = if present > 0 && backup.versions.len() > MIGRATED_VERSIONS_MAX {
+            target.client.versions(name).await?
+        } else {
+            Vec::new()
+        };
+        let oldest_kept = stored.iter().filter(|it| is_kept(it)).map(|it| it.version).min();
         let mut versions = (1..).zip(&backup.versions).peekable();
         while let Some(&(first_version, _)) = versions.peek() {
             let batch = versions.by_ref().take(MIGRATED_VERSIONS_MAX);
             let sealed = batch
                 .map(|(number, it)| seal(target, (name, number, export), it.as_ref()))
                 .collect::<Result<_, _>>()?;
-            let finish = self.finish && versions.peek().is_none();
+            let is_last = versions.peek().is_none();
+            let finish = self.finish && is_last;
             let body =
                 MigrateKey { export, first_version, versions: sealed, finish, ..settings(backup) };
-            if !self.dry_run {
+            // An unchanged batch is only compared. Under an approval rule, sending it would stop
+            // every run before the next batch.
+            if !self.dry_run && (is_last || changes_versions(&body, present, oldest_kept)) {
                 let migrated = target.client.migrate_key(name, &body).await;
-                let key = migrated.map_err(|error| save_if_pending(error, &body))?;
+                let next_step = (!is_last).then_some("repeat this command for the later versions");
+                let key = migrated.map_err(|error| save_if_pending(error, &body, next_step))?;
                 crate::key::show::explain_late_backup(key.backed_up);
             } else if first_version <= present + 1 {
                 // Later batches would depend on this one, so the cluster cannot check them.
@@ -219,6 +229,18 @@ fn outcome(name: &str, result: Result<CopiedKey, CliError>) -> Result<KeyOutcome
         Err(error) => return Err(error),
     };
     Ok(KeyOutcome { name: name.to_owned(), copied, error })
+}
+
+fn is_kept(version: &Version) -> bool {
+    version.destroy_at.is_none() && version.destroyed_at.is_none()
+}
+
+/// Whether a batch adds a version after `present`, or trims one that the cluster still keeps.
+fn changes_versions(batch: &MigrateKey, present: u32, oldest_kept: Option<u32>) -> bool {
+    (batch.first_version..).zip(&batch.versions).any(|(number, version)| {
+        number > present
+            || version.sealed.is_none() && oldest_kept.is_some_and(|oldest| oldest <= number)
+    })
 }
 
 /// A request with the key's settings, and no versions yet.

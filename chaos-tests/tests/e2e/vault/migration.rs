@@ -99,13 +99,18 @@ async fn a_migration_and_an_import_are_executed_from_their_saved_requests() {
     let team = Team::start(1).await;
     let folder = team.cluster.folder();
     run_cli(&team.cluster, "approval-rule put imports --operation import_key --approvals 1", 0);
-    fs::write(folder.join("k.backup"), backup(2, 3, 0)).unwrap();
+    fs::write(folder.join("k.backup"), backup(2, 130, 0)).unwrap();
+    fs::write(folder.join("trimmed.backup"), backup(3, 130, 0)).unwrap();
     fs::write(folder.join("aes.key"), [0xa7; 32]).unwrap();
-    for (command, key, pointer) in [
-        ("migrate vault --backup k.backup", "k", "/versions/2/sealed"),
-        ("key import aes aes.key --algorithm aes-256-gcm", "aes", "/sealed"),
+    for (command, has_more_versions) in [
+        ("key import aes aes.key --algorithm aes-256-gcm", false),
+        ("migrate vault --backup k.backup", true),
+        ("migrate vault --backup k.backup", false),
+        ("migrate vault --backup trimmed.backup --finish", true),
+        ("migrate vault --backup trimmed.backup --finish", false),
     ] {
         let printed = run_cli(&team.cluster, command, 2);
+        assert_eq!(printed.contains("the later versions"), has_more_versions, "{printed}");
         let execute = printed.split("`strongroom ").nth(2).unwrap().split('`').next().unwrap();
         let ["approval", "execute", id, "--secrets", file] =
             execute.split(' ').collect::<Vec<_>>()[..]
@@ -113,15 +118,18 @@ async fn a_migration_and_an_import_are_executed_from_their_saved_requests() {
             panic!("{printed}");
         };
         let saved: Value = serde_json::from_slice(&fs::read(folder.join(file)).unwrap()).unwrap();
+        let sealed = saved.get("sealed").unwrap_or(&saved["versions"][9]["sealed"]);
         let pending = team.bob.call(&format!("GET /v1/approvals/{id}")).await.ok();
-        let sealed = text(saved.pointer(pointer).unwrap());
-        assert!(!pending.to_string().contains(sealed), "{pending}");
-
+        assert!(!pending.to_string().contains(text(sealed)), "{pending}");
         approve(&team.bob, &pending).await.ok();
         run_cli(&team.cluster, &format!("approval execute {id}"), 2);
         run_cli(&team.cluster, execute, 0);
-        assert_eq!(team.ann.call(&format!("GET /v1/keys/{key}")).await.ok()["state"], "enabled");
     }
+    assert_eq!(team.ann.call("GET /v1/keys/aes").await.ok()["state"], "enabled");
+    let key = team.ann.call("GET /v1/keys/k").await.ok();
+    assert_eq!(key["migration"], json!({"last_version": 130, "finished": true}));
+    let versions = team.ann.call("GET /v1/keys/k/versions").await.ok();
+    assert_eq!(versions["versions"][1]["state"], "destruction_scheduled");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,8 +11,12 @@ use crate::display::target::OutputTarget;
 
 /// Converts the error of a request whose `body` has sealed key material. If the request waits for
 /// approval, the body is saved for `approval execute`: the cluster does not store the material, and
-/// sealing it again would make a different request.
-pub(crate) fn save_if_pending(error: client::Error, body: &impl Serialize) -> CliError {
+/// sealing it again would make a different request. The tip ends with `next_step`.
+pub(crate) fn save_if_pending(
+    error: client::Error,
+    body: &impl Serialize,
+    next_step: Option<&str>,
+) -> CliError {
     let client::Error::Problem(problem) = &error else { return error.into() };
     // Parsing the id keeps a server from choosing the path.
     let Some(id) = problem.approval.as_ref().and_then(|approval| ApprovalId::parse(&approval.id))
@@ -20,11 +24,12 @@ pub(crate) fn save_if_pending(error: client::Error, body: &impl Serialize) -> Cl
         return error.into();
     };
     let file = format!("approval-{id}.json");
+    let next_step = next_step.map(|step| format!(". Finally, {step}")).unwrap_or_default();
     let tip = match save(Path::new(&file), body) {
         Ok(()) => format!(
             "ask an approver to run `strongroom approval approve {id}`. Then run `strongroom \
              approval execute {id} --secrets {file}`, and delete that file, which has the \
-             encrypted key material"
+             encrypted key material{next_step}"
         ),
         Err(failure) => format!(
             "this request cannot be executed ({failure}). Run `strongroom approval cancel {id}`, \

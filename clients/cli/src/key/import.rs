@@ -91,7 +91,7 @@ impl Import {
             new_version: self.new_version,
         };
         let imported = client.import_key(&self.name, &body).await;
-        show::key(global, &imported.map_err(|error| save_if_pending(error, &body))?)
+        show::key(global, &imported.map_err(|error| save_if_pending(error, &body, None))?)
     }
 
     fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, CliError> {
