@@ -46,11 +46,16 @@ async fn a_restore_erases_the_kit_and_the_kek_from_memory() {
     patterns.extend(keks.map(|kek| kek.expose(<[u8]>::to_vec)));
     assert!(patterns.len() > kit_patterns, "the kit opens no KEK");
 
-    // The command combines the shares, and then waits for the operator's key on standard input.
+    // The command combines the shares, and then waits for the HSM's PIN on standard input.
     let node = NodeFiles::create(&cluster.folder().join("restored"), "restored", Hsm::Embedded);
+    let pin_file = cluster.folder().join("restored/pin");
+    let pin = fs::read(&pin_file).unwrap();
+    fs::remove_file(&pin_file).unwrap();
+    std::os::unix::fs::symlink("/dev/stdin", &pin_file).unwrap();
     let mut command = Command::new(binary());
     command.arg("restore").arg("--config").arg(&node.config).arg("--kit-share").arg(&share);
-    command.args(["--from", "backup", "--identity", "identity", "--operator-key", "/dev/stdin"]);
+    command.args(["--from", "backup", "--identity", "identity"]);
+    command.arg("--operator-key").arg(&cluster.operator_key);
     command.current_dir(cluster.folder()).stdin(Stdio::piped()).stdout(Stdio::null());
     let mut restore = command.spawn().unwrap();
     let process_id = restore.id();
@@ -63,7 +68,7 @@ async fn a_restore_erases_the_kit_and_the_kek_from_memory() {
 
     let folder = tempfile::tempdir().unwrap();
     let mut end = ExitTrap::watch(process_id, folder.path());
-    restore.stdin.take().unwrap().write_all(&fs::read(&cluster.operator_key).unwrap()).unwrap();
+    restore.stdin.take().unwrap().write_all(&pin).unwrap();
     tokio::task::block_in_place(|| end.wait());
     let canary = patterns.len();
     patterns.push(node.config.to_string_lossy().into_owned().into_bytes());
