@@ -35,7 +35,9 @@ auth: {htpasswd: {realm: test, path: users}}'
 start_registry 127.0.0.1:5000 'http: {}'
 start_cluster
 # shellcheck source=/dev/null
-. strongroom-dev/vault.env && . strongroom-dev/env
+. strongroom-dev/vault.env
+# shellcheck source=/dev/null
+. strongroom-dev/env
 cp -R "$STRONGROOM_DIST" dist
 rm -f dist/SHA256SUMS.sig
 
@@ -61,9 +63,8 @@ cp cosign.pub dist
 rejects 'Error verifying data' verify_files
 rejects 'must be signed' publish $key dist $registry
 sign $key
-strongroom key disable releases
-rejects disabled sign $key
-strongroom key enable releases
+# An auditor can read the public key, but cannot sign.
+VAULT_TOKEN=$(strongroom token create reader --role auditor --ttl 1h -o name) rejects 'permission denied' sign $key
 sign $key dist
 verify_files
 rejects 'log in' publish $key dist $registry
