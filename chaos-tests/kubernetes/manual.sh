@@ -165,11 +165,17 @@ replace_a_volume() {
     fix=$(jq -r '.findings[].fix | select(contains("revoke-join-token"))' doctor.json)
     eval "as_operator ${fix#strongroom }" >/dev/null
     volume=$(kubectl get persistentvolume kms-2 --output 'jsonpath={.spec.local.path}')
+    # The forwarding ends with its pod, which may be the one that is deleted.
+    kill "$port_forward"
+    wait "$port_forward" || true
     kubectl cordon host2 >/dev/null
     kubectl -n kms delete pod strongroom-1 --grace-period 1 >/dev/null
     find "$volume" -mindepth 1 -delete
     kubectl uncordon host2 >/dev/null
     eventually fails_with uninitialised kubectl -n kms exec strongroom-1 -- strongroom health
+    type_in "$(block Install sh | grep port-forward)"
+    port_forward=$!
+    eventually status_is .survives
     type_in "$(block "Replace a pod's volume" sh)"
     eventually status_is '.survives.nodes == 1 and (.nodes | length) == 3'
     decrypts as_checkout orders
