@@ -15,7 +15,7 @@ pub(crate) const KEY_HELP: &str = "The ECDSA P-256 or RSA key that signs the rel
     `cosign generate-key-pair`, or one of cosign's URIs, such as hashivault://NAME for a key in a \
     Strongroom cluster";
 
-/// The file that `packaging/sign.sh` writes.
+/// The signature of the release's checksums, which `packaging/sign.sh` writes.
 const SIGNATURE: &str = "SHA256SUMS.sig";
 
 /// The absolute path of a key file, or a URI that cosign accepts.
@@ -48,7 +48,8 @@ pub(crate) fn publish(registry: &Registry, key: &SigningKey) -> Outcome {
     let out = signed_dist(key)?;
     let outcome = run(script("publish.sh", key)?.arg(&out).arg(&registry.0));
     if outcome.is_err() {
-        // The registry may have other files of this version, so these must not pass for the release.
+        // This build may differ from one that was already published under the same version.
+        // Without a signature, it cannot be uploaded as the release by mistake.
         fs::remove_file(out.join(SIGNATURE))?;
     }
     outcome

@@ -19,8 +19,9 @@ const VERSIONS_MIN: usize = 20;
 pub struct RestoredData {
     /// For each acknowledged ciphertext, its key and version, and the result of decrypting it.
     pub decryptions: Vec<(String, Outcome)>,
-    /// The same for a workload that ended before the loss. These do not count towards
-    /// `VERSIONS_MIN`, because they do not show that recent key versions are backed up.
+    /// Like `decryptions`, for the ciphertexts of a workload that ended before the nodes were
+    /// destroyed. They do not count towards `VERSIONS_MIN`, because they do not show that the
+    /// newest key versions were backed up.
     pub earlier_decryptions: Vec<(String, Outcome)>,
     /// Each revocation, with the description of its key, or with the result of decrypting with its
     /// key version or as its principal.

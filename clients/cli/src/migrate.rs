@@ -152,8 +152,9 @@ impl VaultMigration {
             let finish = self.finish && is_last;
             let body =
                 MigrateKey { export, first_version, versions: sealed, finish, ..settings(backup) };
-            // An unchanged batch is only compared. Under an approval rule, sending it would stop
-            // every run before the next batch.
+            // A batch that changes no version is sent as a dry run, which still compares its key
+            // material. A real request could need approval again on every run, and the later
+            // batches would never be sent.
             if !self.dry_run && (is_last || changes_versions(&body, present, oldest_kept)) {
                 let migrated = target.client.migrate_key(name, &body).await;
                 let next_step = (!is_last).then_some("repeat this command for the later versions");
@@ -235,7 +236,8 @@ fn is_kept(version: &Version) -> bool {
     version.destroy_at.is_none() && version.destroyed_at.is_none()
 }
 
-/// Whether a batch adds a version after `present`, or trims one that the cluster still keeps.
+/// Whether a batch adds a key version, or destroys one that has been deleted in Vault. `present` is
+/// the cluster's newest version, and `oldest_kept` its oldest that is not destroyed or scheduled to be.
 fn changes_versions(batch: &MigrateKey, present: u32, oldest_kept: Option<u32>) -> bool {
     (batch.first_version..).zip(&batch.versions).any(|(number, version)| {
         number > present

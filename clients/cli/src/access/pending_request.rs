@@ -1,4 +1,5 @@
-//! Saves a request that waits for approval, if its command cannot repeat it.
+//! Saves the body of an import or a migration to a file, so that the user can execute the request
+//! after it has been approved.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -9,9 +10,11 @@ use serde::Serialize;
 use crate::CliError;
 use crate::display::target::OutputTarget;
 
-/// Converts the error of a request whose `body` has sealed key material. If the request waits for
-/// approval, the body is saved for `approval execute`: the cluster does not store the material, and
-/// sealing it again would make a different request. The tip ends with `next_step`.
+/// If `error` says that the request needs approval, writes `body` to a file and adds instructions
+/// for `approval execute`, followed by `next_step`. Other errors are returned unchanged.
+///
+/// The file is needed because the cluster does not store the encrypted key material in `body`, and
+/// encrypting it again gives other bytes, which the approval does not cover.
 pub(crate) fn save_if_pending(
     error: client::Error,
     body: &impl Serialize,
