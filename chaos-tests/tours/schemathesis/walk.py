@@ -441,6 +441,8 @@ def destruction(walk: Walk) -> None:
     walk.ask("update_settings", {"min_destruction_after": "1s"})
     walk.ask("create_key", {"name": "destroyed"})
     walk.ask("schedule_key_destruction", {"after": "1s"}, name="destroyed")
+    # The minimum is also the default delay, and later steps need time to cancel their destructions.
+    walk.ask("update_settings", {"min_destruction_after": None})
     give_up = time.monotonic() + ROTATION_MAX_S
     while walk.ask("show_key", name="destroyed")["state"] != "destroyed":
         if time.monotonic() > give_up:
