@@ -24,6 +24,7 @@ mod e2e {
     mod kmip;
     mod operations;
     mod pkcs11;
+    mod reused_names;
     mod security;
     mod support;
     mod vault;

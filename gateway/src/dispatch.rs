@@ -177,6 +177,7 @@ impl<N: Node> Dispatcher<N> {
                 self.screen(request.source, || credential, request.deadline).await?;
             }
             let mut context = self.new_context(request, body);
+            context.origin.hints.resolved_keys = request.resolved_keys();
             if body.kind() == RequestKind::Read {
                 // One client request may dispatch several operations. If it already has an audit
                 // record, pass on that record's index, so that this read does not write a second one.
@@ -184,6 +185,19 @@ impl<N: Node> Dispatcher<N> {
             }
             let started_at = Instant::now();
             let result = self.route(request, &mut context, body).await;
+            if !context.origin.hints.resolved_keys.is_empty() {
+                match &result {
+                    Err(GatewayError::Service(Error::Superseded)) => {
+                        // Catch up, so that a retry finds the current keys.
+                        drop(self.wait_until_current(request).await);
+                    }
+                    // The change itself may have renamed a key.
+                    Ok(_) if body.kind() == RequestKind::Change => {
+                        request.set_resolved_keys(Vec::new());
+                    }
+                    Ok(_) | Err(_) => {}
+                }
+            }
             self.count(body.kind(), result.as_ref().err(), started_at);
             if let Err(error) = &result {
                 stages::with_current(|timeline| timeline.error = Some(error.code()));
@@ -448,7 +462,7 @@ impl<N: Node> Dispatcher<N> {
         body: &dyn DynRequest<N>,
     ) -> AttemptOutcome {
         if !self.is_legacy(to) {
-            let payload = envelope::encode_request(request, body, context.attempt, Instant::now());
+            let payload = envelope::encode_request(request, body, context, Instant::now());
             match self.forwarder.forward(to, ForwardFormat::Typed, payload, request.deadline).await
             {
                 Ok(response) => {

@@ -141,7 +141,7 @@ impl RequestMetadata {
                 is_forwarded: self.is_forwarded,
                 original: self.original.clone(),
                 reason: self.reason.clone(),
-                hints: self.hints,
+                hints: self.hints.clone(),
             },
         }
     }

@@ -90,7 +90,8 @@ pub enum Error {
     #[error("{0}")]
     QuotaExceeded(ErrorMessage),
     /// A record that was read to authorize the request changed, or the authorization expired,
-    /// before the request was committed. [`crate::ConflictRetry`] retries the request.
+    /// before the request was committed. [`crate::ConflictRetry`] retries the request. The gateway
+    /// also returns this error for an outdated [`crate::ResolvedKey`].
     #[error("the request conflicted with a concurrent change")]
     Superseded,
     /// Kubernetes could not be asked to verify the caller's token, so it is unknown whether the

@@ -76,6 +76,7 @@ pub use raft_store::{Subscriber, View};
 pub use request::approval::{ApprovalDemand, ApprovalProgress, OriginalRequest, PendingApproval};
 pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
+pub use request::resolved_key::ResolvedKey;
 pub use request::{
     ChangeResponse, IdempotencyKey, Page, ProtocolHints, ReadResponse, RequestAttributes,
     RequestContext, RequestOrigin, RequestTarget, id_to_hex, paginate,

@@ -3,6 +3,7 @@
 pub(crate) mod approval;
 pub(crate) mod precondition;
 pub(crate) mod progress;
+pub(crate) mod resolved_key;
 
 use std::net::IpAddr;
 
@@ -16,7 +17,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use self::progress::Conflict;
-use crate::{Credential, Error, Precondition, RequestProgress};
+use crate::{Credential, Error, Precondition, RequestProgress, ResolvedKey};
 
 /// The attributes of a request that authorization depends on.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -146,8 +147,8 @@ pub struct RequestOrigin {
 }
 
 /// What a protocol tells the leader about a request that it has translated. A leader of an earlier
-/// release ignores this, so nothing here may restrict a request.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+/// release ignores this, so no access control may depend on it.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(default)]
 pub struct ProtocolHints {
     /// The request is a dry run only because the protocol will reject it anyway. The audit log then
@@ -161,6 +162,9 @@ pub struct ProtocolHints {
     /// The span that forwards the request, if the receiving node has sampled it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent_span_id: Option<u64>,
+    /// The keys whose names the request has. The leader rejects the request if one has changed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub resolved_keys: Vec<ResolvedKey>,
 }
 
 impl RequestContext {

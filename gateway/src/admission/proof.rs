@@ -1,12 +1,12 @@
 //! Types that prove at compile time which of the gateway's security checks a request has passed.
 
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Action, AwsAction, Namespace, NodeId, Right};
-use pipeline::{Error, IdempotencyKey, Precondition};
+use pipeline::{Error, IdempotencyKey, Precondition, ResolvedKey};
 use telemetry::stages::{self, Stage};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -97,7 +97,11 @@ impl ScreenedRequest {
         {
             return Err(Error::Internal("a signature already has a body".into()).into());
         }
-        Ok((AdmittedRequest { action, metadata, receipt, _reservation: reservation }, body))
+        let resolved_keys = Mutex::default();
+        Ok((
+            AdmittedRequest { action, metadata, receipt, resolved_keys, _reservation: reservation },
+            body,
+        ))
     }
 }
 
@@ -118,6 +122,7 @@ pub struct AdmittedRequest {
     action: Action,
     metadata: RequestMetadata,
     receipt: Arc<ReceiptCell>,
+    resolved_keys: Mutex<Vec<ResolvedKey>>,
     /// Counts this request's body against the memory limit for unauthenticated clients, until the
     /// request is dropped.
     _reservation: Option<OwnedSemaphorePermit>,
@@ -137,7 +142,13 @@ pub struct RequestOptions {
 
 impl AdmittedRequest {
     pub(super) fn unchecked(action: Action, metadata: RequestMetadata) -> Self {
-        Self { action, metadata, receipt: Arc::default(), _reservation: None }
+        Self {
+            action,
+            metadata,
+            receipt: Arc::default(),
+            resolved_keys: Mutex::default(),
+            _reservation: None,
+        }
     }
 
     #[cfg(any(test, feature = "testing"))]
@@ -229,6 +240,25 @@ impl AdmittedRequest {
             )));
         }
         Ok(())
+    }
+
+    /// The keys that were looked up for this request. The leader checks them at each dispatch, until
+    /// a change succeeds.
+    pub fn resolved_keys(&self) -> Vec<ResolvedKey> {
+        self.lock_resolved_keys().clone()
+    }
+
+    /// Replaces [`Self::resolved_keys`], for example with those of a related request.
+    pub fn set_resolved_keys(&self, keys: Vec<ResolvedKey>) {
+        *self.lock_resolved_keys() = keys;
+    }
+
+    pub(crate) fn add_resolved_key(&self, key: ResolvedKey) {
+        self.lock_resolved_keys().push(key);
+    }
+
+    fn lock_resolved_keys(&self) -> MutexGuard<'_, Vec<ResolvedKey>> {
+        self.resolved_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn receipt(&self) -> Option<u64> {

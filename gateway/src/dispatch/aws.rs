@@ -5,7 +5,7 @@
 use cluster_service::Fleet;
 use model::{Key, NamespaceState, Principal, view};
 use model_types::{KeyId, Namespace, Version};
-use pipeline::{Error, SignatureFailure, SignedRequest, View};
+use pipeline::{Error, ResolvedKey, SignatureFailure, SignedRequest, View};
 use tokio::time::Instant;
 
 use crate::admission::AdmittedRequest;
@@ -76,18 +76,6 @@ impl Dispatcher<Services> {
         self.find(request, find).await
     }
 
-    /// Finds a key of the request's namespace by its id. Only its immutable properties are certain to be current.
-    pub async fn find_key_by_id(
-        &self,
-        request: &AdmittedRequest,
-        id: KeyId,
-    ) -> Result<Option<Key>, GatewayError> {
-        self.find(request, |view| {
-            Ok(view::key_by_id(view, id)?.filter(|key| key.namespace == request.namespace))
-        })
-        .await
-    }
-
     /// Finds the key that has `name` as an alias or as its own name.
     pub async fn find_aliased_key(
         &self,
@@ -97,7 +85,10 @@ impl Dispatcher<Services> {
         let local = &self.node().local;
         let namespace = &request.namespace;
         let named = local.read(|view| view::key(view, namespace, name)).map_err(Error::from)?;
-        if let Some(key) = named.filter(|it| it.state.destroyed_at().is_none()) {
+        if let Some(key) =
+            named.filter(|key| key.state.destroyed_at().is_none() && !key.is_name_released())
+        {
+            request.add_resolved_key(ResolvedKey::new(&key));
             return Ok(Some(key));
         }
         // An alias can be moved to another key, so a lagging node could resolve it to the wrong
@@ -107,7 +98,8 @@ impl Dispatcher<Services> {
             let alias = view::alias(view, namespace, name)?;
             view::key(view, namespace, alias.as_ref().map_or(name, |it| &it.key))
         };
-        Ok(local.read(find).map_err(Error::from)?)
+        let found = local.read(find).map_err(Error::from)?;
+        Ok(found.inspect(|key| request.add_resolved_key(ResolvedKey::new(key))))
     }
 
     /// Whether the import key `id` of the key `target` can still be used.

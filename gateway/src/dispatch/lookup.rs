@@ -1,11 +1,11 @@
 //! Finds the names that requests need, for protocols whose clients send only ids.
 //!
 //! The results grant nothing, and must not reach the client: the leader authorizes the request that
-//! is built from them.
+//! is built from them. It also checks that each key that was found still has its name.
 
-use model::view;
+use model::{Key, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose, Time, Version};
-use pipeline::{Credential, Error, View};
+use pipeline::{Credential, Error, ResolvedKey, View};
 use tokio::time::Instant;
 
 use super::catch_up::CatchUpOutcome;
@@ -33,16 +33,35 @@ impl<N: Node> Dispatcher<N> {
         request: &AdmittedRequest,
         id: KeyId,
     ) -> Result<Option<KeyName>, GatewayError> {
+        Ok(self.find_key_by_id(request, id).await?.map(|key| key.name))
+    }
+
+    /// Finds a key of the request's namespace by its id. Only its immutable properties are certain to be current.
+    pub async fn find_key_by_id(
+        &self,
+        request: &AdmittedRequest,
+        id: KeyId,
+    ) -> Result<Option<Key>, GatewayError> {
         let find = || {
             let key = self.node().key_by_id(id)?;
             Ok::<_, Error>(key.filter(|key| key.id == id && key.namespace == request.namespace))
         };
-        // Another key may have taken a released name without this node knowing yet.
-        if let Some(key) = find()?.filter(|key| !key.is_name_released()) {
-            return Ok(Some(key.name));
+        self.resolve_key(request, &find).await
+    }
+
+    /// Finds a key in this node's state, and adds it to the keys that the leader checks.
+    pub(super) async fn resolve_key(
+        &self,
+        request: &AdmittedRequest,
+        find: &(dyn Fn() -> Result<Option<Key>, Error> + Sync),
+    ) -> Result<Option<Key>, GatewayError> {
+        let mut found = find()?;
+        // A missing key may have just been created, and a released name may have just been taken.
+        if found.as_ref().is_none_or(Key::is_name_released) {
+            self.wait_until_current(request).await?;
+            found = find()?;
         }
-        self.wait_until_current(request).await?;
-        Ok(find()?.map(|key| key.name))
+        Ok(found.inspect(|key| request.add_resolved_key(ResolvedKey::new(key))))
     }
 
     /// Waits until this node has every change that was acknowledged before now.
@@ -78,15 +97,14 @@ impl Dispatcher<Services> {
         request: &AdmittedRequest,
         id: KeyId,
     ) -> Result<Option<KeyReference>, GatewayError> {
-        let find = |view: &View<'_>| {
-            let key = view::key_by_id(view, id)?.filter(|key| key.namespace == request.namespace);
-            let Some(model::Key { name, algorithm, purpose, .. }) = key else { return Ok(None) };
-            let has_formats = algorithm.has_public_key() || algorithm == Algorithm::Opaque;
-            let stored = has_formats.then(|| view::key_attributes(view, id)).transpose()?;
-            let description = stored.and_then(|it| Some(it.kmip?.description));
-            Ok(Some(KeyReference { id, name, algorithm, purpose, description }))
-        };
-        self.find(request, find).await
+        let key = self.find_key_by_id(request, id).await?;
+        let Some(Key { name, algorithm, purpose, .. }) = key else { return Ok(None) };
+        let has_formats = algorithm.has_public_key() || algorithm == Algorithm::Opaque;
+        let stored =
+            has_formats.then(|| self.node().local.read(|view| view::key_attributes(view, id)));
+        let stored = stored.transpose().map_err(Error::from)?;
+        let description = stored.and_then(|it| Some(it.kmip?.description));
+        Ok(Some(KeyReference { id, name, algorithm, purpose, description }))
     }
 
     /// Finds a key of the request's namespace by its name. Only its immutable properties are
@@ -95,8 +113,10 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
         name: &KeyName,
-    ) -> Result<Option<model::Key>, GatewayError> {
-        self.find(request, |view| Ok(view::key(view, &request.namespace, name)?)).await
+    ) -> Result<Option<Key>, GatewayError> {
+        let find =
+            || Ok(self.node().local.read(|view| view::key(view, &request.namespace, name))?);
+        self.resolve_key(request, &find).await
     }
 
     /// Finds when a version was created, for a response that the leader has authorized.

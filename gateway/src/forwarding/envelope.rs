@@ -89,10 +89,10 @@ pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
 pub(crate) fn encode_request<N>(
     request: &RequestMetadata,
     body: &dyn DynRequest<N>,
-    attempt: u16,
+    context: &RequestContext,
     now: Instant,
 ) -> Bytes {
-    let head = request_head(request, body.action(), attempt, now);
+    let head = request_head(request, body.action(), context, now);
     Bytes::from_owner(encode_with(&|encoder| {
         encoder.write(&head);
         body.encode(encoder);
@@ -102,14 +102,14 @@ pub(crate) fn encode_request<N>(
 fn request_head(
     request: &RequestMetadata,
     action: Action,
-    attempt: u16,
+    context: &RequestContext,
     now: Instant,
 ) -> RequestHead {
     let remaining = remaining(request.deadline, now);
     let parent_span_id = request.hints.trace_id.and_then(|_| {
         stages::with_current(|timeline| timeline.interval_span_id(timeline.intervals.len()))?
     });
-    let hints = ProtocolHints { parent_span_id, ..request.hints };
+    let hints = ProtocolHints { parent_span_id, ..context.origin.hints.clone() };
     RequestHead {
         action,
         credential: request.credential.clone(),
@@ -118,7 +118,7 @@ fn request_head(
         hints: (hints != ProtocolHints::default()).then(|| encode(&hints).to_vec()),
         id: request.id.clone(),
         operation: request.operation,
-        repeats: attempt - 1,
+        repeats: context.attempt - 1,
         namespace: request.namespace.clone(),
         remaining_ms: u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX),
         dry_run: request.dry_run,
@@ -294,6 +294,11 @@ pub(crate) async fn execute_locally<N: Node>(
     request: &dyn DynRequest<N>,
     context: &mut RequestContext,
 ) -> Result<ErasedResponse, Error> {
+    for resolved in &context.origin.hints.resolved_keys {
+        if !node.key_by_id(resolved.id)?.is_some_and(|key| resolved.matches(&key)) {
+            return Err(Error::Superseded);
+        }
+    }
     let response =
         panics::contain_future(pin!(node.execute(ErasedRequest(request), context))).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))

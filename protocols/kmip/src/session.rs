@@ -12,7 +12,7 @@ use gateway::{
     Services, TypedRequest,
 };
 use model_types::{Action, KeyId, KeyName, Revision, Time};
-use pipeline::{Error, Precondition, RequestTarget};
+use pipeline::{Error, Precondition, RequestTarget, ResolvedKey};
 use ttlv::enums::identifier;
 use ttlv::tag::{self, Tag};
 use ttlv::{Item, Value};
@@ -36,6 +36,8 @@ pub(crate) struct Session<'a> {
     pub(crate) placeholder: Option<KeyId>,
     /// The key of the current operation, for the audit record if the operation is invalid.
     target: Option<KeyName>,
+    /// The keys that the current operation has looked up, for the leader to check.
+    resolved_keys: Vec<ResolvedKey>,
     was_served: AtomicBool,
     was_rejected: AtomicBool,
 }
@@ -70,6 +72,7 @@ impl<'a> Session<'a> {
             version,
             placeholder: None,
             target: None,
+            resolved_keys: Vec::new(),
             was_served: false.into(),
             was_rejected: false.into(),
         }
@@ -148,12 +151,17 @@ impl<'a> Session<'a> {
         Ok(key)
     }
 
-    pub(crate) async fn find_id(&self, id: Option<KeyId>) -> Result<KeyReference, Failure> {
+    pub(crate) async fn find_id(&mut self, id: Option<KeyId>) -> Result<KeyReference, Failure> {
         let not_found = || Reason::NotFound.because("no object has this Unique Identifier");
         let id = id.ok_or_else(not_found)?;
-        let find =
-            |request| async move { Ok(self.gateway.dispatcher().find_key(&request, id).await?) };
-        self.serve(Action::ShowKey, RequestOptions::default(), find).await?.ok_or_else(not_found)
+        let dispatcher = self.gateway.dispatcher();
+        let find = |request| async move {
+            Ok((dispatcher.find_key(&request, id).await?, request.resolved_keys()))
+        };
+        let (key, resolved) = self.serve(Action::ShowKey, RequestOptions::default(), find).await?;
+        self.resolved_keys.retain(|earlier| earlier.id != id);
+        self.resolved_keys.extend(resolved);
+        key.ok_or_else(not_found)
     }
 
     /// Finds the object of an operation's payload, and reads it with its attributes.
@@ -172,8 +180,9 @@ impl<'a> Session<'a> {
         std::iter::repeat_n(Ok(()), ATTEMPTS_MAX).chain([Err(Error::Superseded.into())])
     }
 
-    /// Forgets the previous operation's key.
+    /// Forgets the previous operation's keys.
     pub(crate) fn begin_operation(&mut self) {
+        self.resolved_keys.clear();
         self.target = None;
     }
 
@@ -207,7 +216,8 @@ impl<'a> Session<'a> {
         tolerate: fn(GatewayError) -> Result<(), RequestError<Failure>>,
     ) -> Result<Option<ErasedResponse>, Failure> {
         let action = body.action();
-        let dispatch = |request| async move {
+        let dispatch = |request: AdmittedRequest| async move {
+            request.set_resolved_keys(self.resolved_keys.clone());
             match self.gateway.dispatcher().dispatch_erased(&request, body).await {
                 Ok(response) => Ok(Some(response)),
                 Err(error) => tolerate(error).map(|()| None),

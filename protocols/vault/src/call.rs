@@ -91,6 +91,7 @@ impl Call<'_> {
                 ..RequestOptions::default()
             };
             let mut request = request.with_options(options);
+            request.set_resolved_keys(self.request.resolved_keys());
             match mode {
                 Mode::Execute => {}
                 Mode::DryRun => request.set_dry_run(),
@@ -138,6 +139,8 @@ impl Call<'_> {
 
     pub(crate) async fn named_key(&self) -> Result<NamedKey, VaultError> {
         let name = self.key_name()?;
+        // A request has only one key, so this lookup replaces any earlier one.
+        self.request.set_resolved_keys(Vec::new());
         let key = self.gateway.dispatcher().find_named_key(&self.request, &name).await?;
         Ok(NamedKey { name, key })
     }

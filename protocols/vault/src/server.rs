@@ -19,7 +19,7 @@ use gateway::{
 use model_types::limits::{BODY_MAX, CIPHERTEXTS_BODY_MAX};
 use model_types::{Action, KeyName, Name, ca_key_name};
 use percent_encoding::percent_decode_str;
-use pipeline::RequestTarget;
+use pipeline::{Error, RequestTarget};
 use tokio::time::Instant;
 
 use crate::call::{Call, HandlerResult, query};
@@ -255,9 +255,24 @@ impl Server {
             fields,
             is_upgraded,
         };
-        let reply = run_handler(&call).await?;
+        let reply = run_with_current_key(&call).await?;
         Ok(warn_of_unknown_fields(reply, &call.fields.unknown(matched.route.fields)))
     }
+}
+
+/// Runs the handler, and runs it again if the leader found that its copy of the key was outdated.
+/// The handler has changed nothing in that case, and this node has caught up.
+async fn run_with_current_key(call: &Call<'_>) -> HandlerResult {
+    const ATTEMPTS_MAX: usize = 3;
+    for _ in 1..ATTEMPTS_MAX {
+        match run_handler(call).await {
+            Err(error)
+                if error.service() == Some(&Error::Superseded)
+                    && !call.request.resolved_keys().is_empty() => {}
+            result => return result,
+        }
+    }
+    run_handler(call).await
 }
 
 /// The handlers are boxed, so that a request's future is only as large as its own handler.

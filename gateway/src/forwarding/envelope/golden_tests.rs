@@ -81,8 +81,10 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     body.about.omits_secret = false;
     body.about.aws_caller = None;
     let now = request.deadline - Duration::from_secs(5);
-    let head = request_head(&request, Action::Record, 2, now);
-    let sent = encode_request::<Services>(&request, &body, 2, now);
+    let context =
+        pipeline::RequestContext { attempt: 2, ..request.context(Action::Record, NodeId(1)) };
+    let head = request_head(&request, Action::Record, &context, now);
+    let sent = encode_request::<Services>(&request, &body, &context, now);
     assert_eq!(sent, encoding::encode_pair(&head, &body)[..]);
     // Hints that cannot be decoded are ignored.
     let bytes = encoding::encode_pair(&RequestHead { hints: Some(vec![200; 3]), ..head }, &body);

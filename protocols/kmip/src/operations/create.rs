@@ -66,7 +66,8 @@ pub(super) async fn rekey_key_pair(session: &mut Session<'_>, payload: &Item) ->
     let linked = linked.ok_or_else(|| {
         Reason::IllegalOperation.because("the private key has no Link to its public key")
     })?;
-    let old_public = session.show(session.find_id(linked).await?.name).await?;
+    let found_public = session.find_id(linked).await?;
+    let old_public = session.show(found_public.name).await?;
     let public = replacement(&old_public, object_type::PUBLIC_KEY, payload, now)?
         .with(payload, COMMON)?
         .with(payload, PUBLIC)?;

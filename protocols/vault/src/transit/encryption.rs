@@ -4,9 +4,8 @@ use crypto::envelope::HEADER_LEN;
 use crypto::{Header, SecretBytes};
 use gateway::requests::{CreateTransitKey, Decrypt, Encrypt, MakeDataKey, Reencrypt};
 use gateway::{DecryptItem, EncryptItem, NewTransitKey, OperationResult, ReencryptItem};
-use model::Key;
 use model_types::{Family, Version};
-use pipeline::{EntityKind, Error};
+use pipeline::{EntityKind, Error, ResolvedKey};
 
 use super::batch::{Batch, partial_failure_status, run, split_versioned, versioned};
 use super::key_type::{algorithm, new_key};
@@ -48,8 +47,11 @@ pub(crate) async fn encrypt(call: &Call<'_>) -> HandlerResult {
         })
     };
     let mut parsed = parse(&named)?;
-    let is_name_free = named.key.as_ref().is_none_or(Key::is_name_released);
-    if is_name_free && parsed.iter().any(Result::is_ok) {
+    if let Some(key) = named.key.as_ref().filter(|key| !key.is_name_released()) {
+        // If the leader has deleted this key, the request must create another instead.
+        let resolved = ResolvedKey { must_hold_name: true, ..ResolvedKey::new(key) };
+        call.request.set_resolved_keys(vec![resolved]);
+    } else if parsed.iter().any(Result::is_ok) {
         Box::pin(create_on_first_use(call, &named, has_context)).await?;
         named = call.named_key().await?;
         parsed = parse(&named)?;
