@@ -438,6 +438,8 @@ impl From<Error> for Problem {
             Error::ShuttingDown => Self::new(Code::ShuttingDown),
             Error::Internal(cause) => Self::internal(cause),
             Error::NotLeader { .. } | Error::Superseded => Self::new(Code::NoLeader),
+            // Clients retry this code, which says that the request had no effect.
+            Error::OutdatedLookup => Self::with_detail(Code::NoLeader, error.to_string()),
             Error::OutcomeUnknown => Self::new(Code::OutcomeUnknown),
             Error::DryRun => Self::internal("a dry run was treated as an error".into()),
         }

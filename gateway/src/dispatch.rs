@@ -185,18 +185,9 @@ impl<N: Node> Dispatcher<N> {
             }
             let started_at = Instant::now();
             let result = self.route(request, &mut context, body).await;
-            if !context.origin.hints.resolved_keys.is_empty() {
-                match &result {
-                    Err(GatewayError::Service(Error::Superseded)) => {
-                        // Catch up, so that a retry finds the current keys.
-                        drop(self.wait_until_current(request).await);
-                    }
-                    // The change itself may have renamed a key.
-                    Ok(_) if body.kind() == RequestKind::Change => {
-                        request.set_resolved_keys(Vec::new());
-                    }
-                    Ok(_) | Err(_) => {}
-                }
+            if matches!(result, Err(GatewayError::Service(Error::OutdatedLookup))) {
+                // Catch up, so that a retry finds the current keys.
+                drop(self.wait_until_current(request).await);
             }
             self.count(body.kind(), result.as_ref().err(), started_at);
             if let Err(error) = &result {

@@ -79,6 +79,7 @@ pub mod view {
     pub use crate::keys::link::{key_link, linked_versions};
     pub use crate::keys::view::*;
     pub use crate::kits::view::*;
+    pub use crate::machine::was_applied;
     pub use crate::members::view::*;
     pub use crate::namespaces::view::*;
     pub use crate::operations::view::{is_within_limits, key_usage, may_encrypt_again, usage};

@@ -90,8 +90,7 @@ pub enum Error {
     #[error("{0}")]
     QuotaExceeded(ErrorMessage),
     /// A record that was read to authorize the request changed, or the authorization expired,
-    /// before the request was committed. [`crate::ConflictRetry`] retries the request. The gateway
-    /// also returns this error for an outdated [`crate::ResolvedKey`].
+    /// before the request was committed. [`crate::ConflictRetry`] retries the request.
     #[error("the request conflicted with a concurrent change")]
     Superseded,
     /// Kubernetes could not be asked to verify the caller's token, so it is unknown whether the
@@ -120,6 +119,10 @@ pub enum Error {
     /// No member could sign with a linked key's token. Only state format 7 has such keys.
     #[error("{0}")]
     SigningTokenUnavailable(String),
+    /// A [`crate::ResolvedKey`] is outdated, and the request had no effect. Released nodes cannot
+    /// decode this error, but they send no such keys.
+    #[error("the key was deleted or renamed during the request: try again")]
+    OutdatedLookup,
 }
 
 impl From<model::StateReadError> for Error {
@@ -205,6 +208,7 @@ impl Error {
             | Self::NotLeader { .. }
             | Self::ShuttingDown
             | Self::Superseded
+            | Self::OutdatedLookup
             | Self::IssuerUnavailable
             | Self::OutcomeUnknown => return None,
             Self::Forbidden

@@ -242,8 +242,7 @@ impl AdmittedRequest {
         Ok(())
     }
 
-    /// The keys that were looked up for this request. The leader checks them at each dispatch, until
-    /// a change succeeds.
+    /// The keys that were looked up for this request. The leader checks them at each dispatch.
     pub fn resolved_keys(&self) -> Vec<ResolvedKey> {
         self.lock_resolved_keys().clone()
     }

@@ -214,6 +214,7 @@ impl Dispatcher<Services> {
             attributes: RequestAttributes::from(target),
             ..request.context(action, self.node_id())
         };
+        context.origin.hints.resolved_keys = request.resolved_keys();
         let index = self.record_served(request, &mut context).await;
         request.set_receipt(context.progress.leaf);
         self.node().local.wait_applied(index?, request.deadline).await?;

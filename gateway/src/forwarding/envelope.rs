@@ -294,11 +294,6 @@ pub(crate) async fn execute_locally<N: Node>(
     request: &dyn DynRequest<N>,
     context: &mut RequestContext,
 ) -> Result<ErasedResponse, Error> {
-    for resolved in &context.origin.hints.resolved_keys {
-        if !node.key_by_id(resolved.id)?.is_some_and(|key| resolved.matches(&key)) {
-            return Err(Error::Superseded);
-        }
-    }
     let response =
         panics::contain_future(pin!(node.execute(ErasedRequest(request), context))).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))

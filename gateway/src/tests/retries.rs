@@ -1,10 +1,8 @@
 //! Tests retries when the leader changes, is unreachable or loses responses.
 
-use model_types::{Action, KeyId, KeyName};
-use pipeline::ResolvedKey;
+use model_types::Action;
 
 use super::*;
-use crate::AdmittedRequest;
 
 const NO_LEADER: SendResult = Err(GatewayError::Service(Error::NotLeader { leader: None }));
 const UNKNOWN: SendResult = Err(GatewayError::Service(Error::OutcomeUnknown));
@@ -210,24 +208,5 @@ async fn a_partitioned_node_stops_serving_stale_reads() {
             served,
             "the cluster status has no age limit"
         );
-    }
-}
-
-/// The mock nodes have no keys, so every lookup is outdated.
-#[tokio::test]
-async fn a_request_with_an_outdated_key_lookup_is_not_executed() {
-    for (node, serves_on_any) in [(1, false), (1, true), (2, false)] {
-        let cluster = MockCluster::new(Some(2));
-        if serves_on_any {
-            cluster.serve_on_any_node();
-        }
-        let admitted = AdmittedRequest::for_tests(Action::Sign, request());
-        let name = KeyName::new("k").unwrap();
-        let resolved = ResolvedKey { id: KeyId([1; 16]), name, must_hold_name: false };
-        admitted.set_resolved_keys(vec![resolved]);
-        let result = cluster.dispatcher(node).dispatch(&admitted, &Use {}).await;
-        assert_eq!(result, Err(Error::Superseded.into()));
-        assert!(cluster.executed().is_empty());
-        assert_eq!(cluster.barriers(), 1, "the node catches up for the retry");
     }
 }

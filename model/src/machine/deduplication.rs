@@ -89,6 +89,11 @@ impl StoredResult {
     }
 }
 
+/// Whether a change with this operation id was recently applied.
+pub fn was_applied(records: &dyn Records, operation: OperationId) -> Result<bool, StateReadError> {
+    Ok(records.get(&at::applied_operation(operation))?.is_some())
+}
+
 /// Returns the stored result and audit leaf index if this operation was already applied.
 pub(super) fn find_applied_operation(
     records: &dyn Records,

@@ -149,6 +149,19 @@ impl<'a> AuthorizationContext<'a> {
         }
     }
 
+    /// Fails if the request was built for a key that no longer has its name. The reads are tracked,
+    /// so the state machine repeats this check at commit.
+    pub(crate) fn check_resolved_keys(&self) -> Result<(), Error> {
+        for resolved in &self.request.origin.hints.resolved_keys {
+            let is_current = self.key(&resolved.name)?.is_some_and(|key| resolved.matches(&key));
+            // A change that was already applied must get its result, and may itself have renamed the key.
+            if !is_current && !view::was_applied(&self.view.untracked(), self.request.operation)? {
+                return Err(Error::OutdatedLookup);
+            }
+        }
+        Ok(())
+    }
+
     pub fn version(&self, key: KeyId, version: Version) -> Result<Option<KeyVersion>, Error> {
         Ok(self.view.version(key, version)?)
     }
@@ -429,7 +442,10 @@ impl<'a> AuthorizationContext<'a> {
             Error::Internal("the operation read a record that cannot be validated at commit".into())
         };
         let mut entries = self.view.take_entries().ok_or_else(untracked)?;
-        if let Some(key) = self.resource.key.as_ref().filter(|_| self.resource.is_role_based()) {
+        // Only the revision shows at commit that another key has taken the name.
+        let needs_revision =
+            !self.resource.is_role_based() || !self.request.origin.hints.resolved_keys.is_empty();
+        if let Some(key) = self.resource.key.as_ref().filter(|_| !needs_revision) {
             for entry in &mut entries {
                 if let ReadSetEntry::KeyRules { name, revision, .. } = entry {
                     revision.take_if(|_| key.name == name.as_str());

@@ -339,7 +339,10 @@ impl CallerRequests {
             self.shared.observed_groups.observe(verified, || self.local.is_leader());
         }
         progress.caller = Some(Arc::clone(&caller));
-        AuthorizationContext::new(cache, view, request, caller)
+        let authz = AuthorizationContext::new(cache, view, request, caller)?;
+        // This precedes the permission check, which could otherwise be made for the wrong key.
+        authz.check_resolved_keys()?;
+        Ok(authz)
     }
 
     /// Authenticates a caller whose request a follower has authorized, and takes the same notes on

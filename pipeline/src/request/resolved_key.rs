@@ -19,8 +19,8 @@ impl ResolvedKey {
         Self { id: key.id, name: key.name.clone(), must_hold_name: false }
     }
 
-    /// Whether the lookup is still valid, given the current record of the key with this id.
+    /// Whether the lookup is still valid, given the key that has the name now.
     pub fn matches(&self, current: &Key) -> bool {
-        current.name == self.name && !(self.must_hold_name && current.is_name_released())
+        current.id == self.id && !(self.must_hold_name && current.is_name_released())
     }
 }

@@ -270,9 +270,11 @@ fn from_service(error: &Error, needs_enabled_key: bool) -> (Code, String) {
         Error::LimitReached | Error::QuotaExceeded(_) => Code::LimitExceeded,
         Error::RateLimited(_) => Code::Throttling,
         Error::HsmUnavailable | Error::SigningTokenUnavailable(_) => Code::KeyUnavailable,
-        Error::ShuttingDown | Error::Superseded | Error::IssuerUnavailable | Error::NotBackedUp => {
-            Code::DependencyTimeout
-        }
+        Error::ShuttingDown
+        | Error::Superseded
+        | Error::OutdatedLookup
+        | Error::IssuerUnavailable
+        | Error::NotBackedUp => Code::DependencyTimeout,
         Error::StorageFull | Error::AuditDegraded(_) | Error::OutcomeUnknown => Code::Internal,
     };
     (code, error.to_string())

@@ -155,6 +155,7 @@ fn from_service(error: &Error) -> Failure {
         | Error::StorageFull
         | Error::AuditDegraded(_)
         | Error::Superseded
+        | Error::OutdatedLookup
         | Error::RevisionMismatch => return retry(Reason::Internal),
         Error::OutcomeUnknown => {
             return Reason::Internal

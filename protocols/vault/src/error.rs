@@ -209,6 +209,7 @@ fn from_service(error: &Error) -> (StatusCode, String) {
         | Error::ShuttingDown
         | Error::AuditDegraded(_)
         | Error::Superseded
+        | Error::OutdatedLookup
         | Error::NotBackedUp
         | Error::IssuerUnavailable => StatusCode::SERVICE_UNAVAILABLE,
         Error::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,

@@ -266,9 +266,7 @@ async fn run_with_current_key(call: &Call<'_>) -> HandlerResult {
     const ATTEMPTS_MAX: usize = 3;
     for _ in 1..ATTEMPTS_MAX {
         match run_handler(call).await {
-            Err(error)
-                if error.service() == Some(&Error::Superseded)
-                    && !call.request.resolved_keys().is_empty() => {}
+            Err(error) if error.service() == Some(&Error::OutdatedLookup) => {}
             result => return result,
         }
     }

@@ -80,6 +80,8 @@ pub(crate) async fn who_could(
     call: RestRequest,
 ) -> HandlerResult {
     let question = call.json::<wire::WhoCould>()?;
+    // The leader records this request without checking the lookup of its key.
+    dispatcher.wait_until_current(&call.request).await?;
     let target = target_scope(&dispatcher, &call, Some(&question.key)).await?;
     Reply::json(&dispatcher.who_could(&call.request, target, &question).await?)
 }
