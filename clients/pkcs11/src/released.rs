@@ -28,6 +28,7 @@ fn no_released_mechanism_is_gone() {
         for function in functions.split(' ') {
             let flag = match function {
                 "decrypt" => CKF_DECRYPT,
+                "digest" => CKF_DIGEST,
                 "encrypt" => CKF_ENCRYPT,
                 "generate" => CKF_GENERATE,
                 "generate-pair" => CKF_GENERATE_KEY_PAIR,

@@ -169,13 +169,13 @@ fn enum_values() -> SurfaceList {
         };
     }
     all! {
-        AccessKeyKind Algorithm ApprovalState AuditReads AuthMethod CertificateUsage CipherMode
-        Consistency Encoding Export FormatWaitReason GrantOperation HashAlgorithm HsmKind HsmState
-        IssuerKind JwtAlgorithm KekState KeyDerivation KeyFinding KeyFormat KeyOrder KeyRisk
-        KeyState LinkKind LoginMethod MemberRole Minting NamespaceState Origin Padding Phase
-        PlaintextExport Protection Purpose RecoveryPath RevocationReason Role Scheme ServeOn
-        Severity SinkKind StorageState SubjectSource SubjectType SuccessionCause SyslogFraming
-        TokenKind TokenParent TokenRole TombstoneState VersionState
+        AccessKeyKind AccessSource Algorithm ApprovalState AuditReads AuthMethod CertificateUsage
+        CipherMode Consistency Encoding Export FormatWaitReason GrantOperation HashAlgorithm HsmKind
+        HsmState IssuerKind JwtAlgorithm KekProtection KekState KeyDerivation KeyFinding KeyFormat
+        KeyOrder KeyRisk KeyState LinkKind LoginMethod MemberRole Minting NamespaceState Origin
+        Padding Phase PlaintextExport Protection Purpose RecoveryPath RevocationReason Role Scheme
+        ServeOn Severity SinkKind StorageState SubjectSource SubjectType SuccessionCause
+        SyslogFraming TokenKind TokenParent TokenRole TombstoneState VersionState
     }
 }
 

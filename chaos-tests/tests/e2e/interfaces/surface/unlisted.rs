@@ -20,9 +20,10 @@ async fn acme(cluster: &DevCluster) -> Vec<String> {
     let id = "01".repeat(16);
     let is_served = async |route: &str| {
         let call = route.replace("{binding}", &id).replace("{order}", &id).replace("{index}", "0");
-        let status = caller.call(&call).await.response.status;
-        // A node checks the media type of a POST after its path, and before its signature.
-        status.is_success() || status == 415
+        let status = caller.call(&call.replace("{certificate}", "x")).await.response.status;
+        // A node checks the media type of a POST after its path, and before its signature. It also
+        // checks the form of a certificate's identifier after the path.
+        status.is_success() || status == 415 || (status == 400 && route.contains("{certificate}"))
     };
     missing("acme.txt", "POST /acme/{binding}/no-such-route", is_served).await
 }
