@@ -7,7 +7,7 @@
 # The base images are arguments, so you can use a mirror or a local image if the public ones are unreachable.
 ARG BUILD_BASE=rust:1.95-bookworm
 ARG RUN_BASE=debian:bookworm-slim
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=
 
 # Extract the manifests and add stub sources, so that compiled dependencies stay cached until a manifest changes.

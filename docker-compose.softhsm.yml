@@ -6,7 +6,7 @@
 
 services:
   setup:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     build:
       target: softhsm
     command: ["/docker/softhsm"]
@@ -16,7 +16,7 @@ services:
       - n3-softhsm:/nodes/n3
 
   n1:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     volumes:
       - n1-softhsm:/var/lib/strongroom
       - ./docker/softhsm/n1.toml:/etc/strongroom/node.toml:ro
@@ -25,7 +25,7 @@ services:
       - ./docker/softhsm/operators:/run/secrets/operators:ro
       - ./docker/softhsm/grant:/run/secrets/grant:ro
   n2:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     volumes:
       - n2-softhsm:/var/lib/strongroom
       - ./docker/softhsm/n2.toml:/etc/strongroom/node.toml:ro
@@ -34,7 +34,7 @@ services:
       - ./docker/softhsm/operators:/run/secrets/operators:ro
       - ./docker/softhsm/grant:/run/secrets/grant:ro
   n3:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     volumes:
       - n3-softhsm:/var/lib/strongroom
       - ./docker/softhsm/n3.toml:/etc/strongroom/node.toml:ro
@@ -44,7 +44,7 @@ services:
       - ./docker/softhsm/grant:/run/secrets/grant:ro
 
   ready:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     command:
       - /docker/softhsm
       - docker/softhsm
@@ -54,7 +54,7 @@ services:
       - ./docker/softhsm/n1.toml:/etc/strongroom/node.toml:ro
 
   client:
-    image: strongroom:0.5.0-softhsm
+    image: strongroom:0.6.0-softhsm
     volumes:
       - ./docker/softhsm/token:/run/secrets/token:ro
       - ./docker/softhsm/ca.pem:/run/secrets/ca.pem:ro

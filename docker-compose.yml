@@ -16,7 +16,7 @@
 # docker-compose.kmip.yml or docker-compose.vault.yml to publish the ports of those protocols.
 
 x-node: &node
-  image: strongroom:0.5.0
+  image: strongroom:0.6.0
   pull_policy: never
   depends_on:
     setup: {condition: service_completed_successfully}
@@ -29,7 +29,7 @@ x-node: &node
 
 # Settings for one-shot containers, which run as root to create files on the host.
 x-once: &once
-  image: strongroom:0.5.0
+  image: strongroom:0.6.0
   pull_policy: never
   user: "0:0"
   read_only: true
@@ -101,7 +101,7 @@ services:
 
   # Runs the command-line tool without installing it: `docker compose run --rm client status`.
   client:
-    image: strongroom:0.5.0
+    image: strongroom:0.6.0
     pull_policy: never
     profiles: [client]
     read_only: true

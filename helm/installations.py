@@ -140,12 +140,12 @@ INSTALLATIONS: dict[str, Installation] = {
     "all that chart 0.1 knew": Installation(FIRST_CHART),
     "SoftHSM, for trying PKCS#11": Installation(
         {
-            "image": {"tag": "0.5.0-softhsm"},
+            "image": {"tag": "0.6.0-softhsm"},
             "hsm": {"kind": "pkcs11", "module": "/usr/lib/softhsm/libsofthsm2.so"},
             "extraInitContainers": [
                 {
                     "name": "token",
-                    "image": "strongroom:0.5.0-softhsm",
+                    "image": "strongroom:0.6.0-softhsm",
                     "command": ["sh", "-ec", SOFTHSM],
                     "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
                     "volumeMounts": [

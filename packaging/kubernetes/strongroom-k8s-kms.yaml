@@ -14,7 +14,7 @@ spec:
   containers:
     - name: provider
       # No image is published. Build this one, and load it on the host or push it to your registry.
-      image: strongroom:0.5.0
+      image: strongroom:0.6.0
       args:
         - k8s-kms
         - --socket=/run/strongroom-k8s-kms/kms.sock
