@@ -13,7 +13,7 @@ use std::process::{Command, ExitCode};
 
 pub(crate) use self::report::ChaosReport;
 use crate::build::{Profile, target_directory};
-use crate::released::{self, V0_4};
+use crate::released::{self, V0_5};
 use crate::shell::{Outcome, cargo, root, run};
 use crate::tools;
 
@@ -100,7 +100,7 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     tool.envs(scenario.as_deref().map(bucket_server).transpose()?.flatten());
     // Build the previous release first, because that overwrites the server in the target directory.
     if mentions("upgrade") && !plan.has_previous_binary {
-        let previous = released::build(V0_4).inspect_err(|failure| {
+        let previous = released::build(V0_5).inspect_err(|failure| {
             eprintln!("warning: continuing without the previous release: {failure}");
         });
         tool.envs(previous);

@@ -231,6 +231,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
                 released::build(released::V0_2)?,
                 released::build(released::V0_3)?,
                 released::build(released::V0_4)?,
+                released::build(released::V0_5)?,
             ]),
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),

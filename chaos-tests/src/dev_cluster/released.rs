@@ -23,10 +23,12 @@ pub enum Release {
     V0_3,
     /// Release 0.4, which introduced format version 6, certificate authorities and the XKS API.
     V0_4,
+    /// Release 0.5, which introduced format version 7, continuous backup, linked keys and seals.
+    V0_5,
 }
 
 impl Release {
-    pub const NEWEST: Self = Self::V0_4;
+    pub const NEWEST: Self = Self::V0_5;
 
     /// Returns the release's abbreviated Git commit hash.
     pub fn commit(self) -> &'static str {
@@ -35,6 +37,7 @@ impl Release {
             Self::V0_2 => "0935000",
             Self::V0_3 => "8cabff0",
             Self::V0_4 => "b19741b",
+            Self::V0_5 => "04bc471",
         }
     }
 
@@ -45,6 +48,7 @@ impl Release {
             Self::V0_2 => "0.2.0",
             Self::V0_3 => "0.3.0",
             Self::V0_4 => "0.4.0",
+            Self::V0_5 => "0.5.0",
         }
     }
 

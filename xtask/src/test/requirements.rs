@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::tier::Tier;
 use crate::build::build_pkcs11_library;
 use crate::engine::{self, Engine};
-use crate::released::{self, V0_1, V0_2, V0_3, V0_4};
+use crate::released::{self, V0_1, V0_2, V0_3, V0_4, V0_5};
 use crate::shell::{Failure, Outcome, cargo, is_root, program, run};
 use crate::{dist, kubernetes, openapi, porcupine, tools};
 
@@ -156,8 +156,13 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         name: "release-0.4",
-        lowest_tier: Tier::Gate,
+        lowest_tier: Tier::Full,
         provide: |_| Ok(variables([released::build(V0_4)?])),
+    },
+    Requirement {
+        name: "release-0.5",
+        lowest_tier: Tier::Gate,
+        provide: |_| Ok(variables([released::build(V0_5)?])),
     },
     Requirement {
         name: "vault",

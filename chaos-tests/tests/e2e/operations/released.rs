@@ -47,6 +47,7 @@ const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
 const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
 const EMBEDDED_0_3: Fixture = Fixture { release: Release::V0_3, ..EMBEDDED_0_1 };
 const EMBEDDED_0_4: Fixture = Fixture { release: Release::V0_4, ..EMBEDDED_0_1 };
+const EMBEDDED_0_5: Fixture = Fixture { release: Release::V0_5, ..EMBEDDED_0_1 };
 
 impl Fixture {
     fn expectations(self) -> Expectations {
@@ -95,6 +96,11 @@ async fn a_stopped_cluster_of_0_4_opens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_of_0_5_opens() {
+    reopen_stopped("a_stopped_cluster_of_0_5_opens", EMBEDDED_0_5).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens() {
     reopen_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
 }
@@ -117,6 +123,11 @@ async fn a_killed_cluster_of_0_3_opens() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_4_opens() {
     reopen_killed("a_killed_cluster_of_0_4_opens", EMBEDDED_0_4, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_5_opens() {
+    reopen_killed("a_killed_cluster_of_0_5_opens", EMBEDDED_0_5, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,6 +164,12 @@ async fn a_killed_cluster_of_0_4_opens_with_an_old_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_5_opens_with_an_old_node() {
+    reopen_killed("a_killed_cluster_of_0_5_opens_with_an_old_node", EMBEDDED_0_5, Replay::Released)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_opens_after_a_year() {
     reopen_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
 }
@@ -173,6 +190,11 @@ async fn a_cluster_of_0_4_opens_after_a_year() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_5_opens_after_a_year() {
+    reopen_after_a_year("a_cluster_of_0_5_opens_after_a_year", EMBEDDED_0_5).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_released_backup_restores() {
     backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
 }
@@ -190,6 +212,11 @@ async fn a_backup_of_0_3_restores() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_0_4_restores() {
     backup_restores("a_backup_of_0_4_restores", EMBEDDED_0_4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_0_5_restores() {
+    backup_restores("a_backup_of_0_5_restores", EMBEDDED_0_5).await;
 }
 
 async fn reopen_stopped(test: &str, fixture: Fixture) {
@@ -259,7 +286,24 @@ async fn works_in_the_newest_format(
             evidence_verifies(cluster);
             past_access_is_listed(cluster, expectations);
         }
+        Release::V0_5 => {
+            audit_log_continues(cluster);
+            evidence_verifies(cluster);
+            past_access_is_listed(cluster, expectations);
+            new_key_is_backed_up(cluster).await;
+        }
     }
+}
+
+/// Checks that the cluster keeps writing to the earlier release's backup folder. The cluster has
+/// `backup_before_use`, so a new key works only after that.
+async fn new_key_is_backed_up(cluster: &DevCluster) {
+    let root = TestCaller::root(cluster);
+    root.key("default", json!({"name": "upgraded"})).await;
+    eventually("the new key is usable", async || {
+        root.encrypt("default", "upgraded").await.code() == "ok"
+    })
+    .await;
 }
 
 /// Checks that the earlier release's report and destruction certificate still verify.
@@ -398,6 +442,38 @@ async fn a_backup_of_format_6_restores() {
         }
     }
     expectations.ca.as_ref().expect("the release has a CA").assert_holds(&root).await;
+}
+
+/// Restores a backup folder of release 0.5. Only its increments have the keys `linked`, `chained`
+/// and `chained-off`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_increments_of_0_5_restore() {
+    let expectations = EMBEDDED_0_5.expectations();
+    if !isolated::enter(module_path!(), "the_increments_of_0_5_restore", expectations.at) {
+        return;
+    }
+    let scratch = tempfile::tempdir().expect("a folder");
+    let data = EMBEDDED_0_5.archive("-clean").unpack(scratch.path());
+    let (client, _server) = start_restored(&data, "chain", scratch.path(), &[]).await;
+    let values = &expectations.values;
+    assert_eq!(
+        decrypt_all(std::slice::from_ref(&client), &expectations, values).await,
+        values.len()
+    );
+    let root = TestCaller { client, principal: String::new() };
+    assert!(!expectations.chain.is_empty(), "the fixture has no ciphertexts of `chained`");
+    for ciphertext in &expectations.chain {
+        root.send("POST /v1/keys/chained/decrypt", json!({"ciphertext": ciphertext})).await.ok();
+    }
+    for key in &expectations.keys {
+        let name = key["name"].as_str().expect("the key has a name");
+        let restored = root.call(&format!("GET /v1/keys/{name}")).await.ok();
+        for field in ["id", "state", "link"] {
+            assert_eq!(restored[field], key[field], "{field} of {name}");
+        }
+    }
+    let probe = expectations.probes.iter().find(|probe| probe.path == "/v1/keys/linked/verify");
+    probe.expect("the release signed with the linked key").assert_holds(&root).await;
 }
 
 /// Restores a backup from the archive's `beside` folder onto a new node in `scratch`, and starts it.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use chaos_tests::dev_cluster::{binary, reserve_address};
+use chaos_tests::isolated;
 use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
 
@@ -39,6 +40,15 @@ fn a_cluster_survives_the_loss_of_its_seals() {
 fn a_snapshot_from_before_the_seal_opens_no_new_key() {
     let test = "test_clusters.py::test_after_a_migration_an_old_snapshot_opens_no_new_key";
     pytest(SEALS_PYTHON, test, 31);
+}
+
+/// The stored node has fixed ports, and certificates that expire.
+#[test]
+fn a_sealed_node_of_0_5_opens() {
+    let stopped_at = "2027-01-05T11:07:00Z".parse().unwrap();
+    if isolated::enter(module_path!(), "a_sealed_node_of_0_5_opens", stopped_at) {
+        pytest("STRONGROOM_PROTOCOL_PYTHON", "test_released.py", 4);
+    }
 }
 
 /// `ports` is the most that one of the selected tests takes.

@@ -47,6 +47,11 @@ async fn a_cluster_of_0_3_is_upgraded_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_4_is_upgraded_and_back() {
+    upgrade_and_back(Release::V0_4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_the_newest_release_is_upgraded_and_back() {
     upgrade_and_back(Release::NEWEST).await;
 }
@@ -88,7 +93,7 @@ async fn upgrade_and_back(release: Release) {
                     format_4_works_through_every_node(&cluster, restarts).await;
                     format_5_works_through_every_node(&cluster, restarts).await;
                 }
-                Release::V0_4 => {
+                Release::V0_4 | Release::V0_5 => {
                     format_4_works_through_every_node(&cluster, restarts).await;
                     format_5_works_through_every_node(&cluster, restarts).await;
                     format_6_works_under_every_leader(&cluster, restarts).await;
@@ -117,7 +122,7 @@ async fn upgrade_and_back(release: Release) {
     let report = work.stop().await;
     match release {
         Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
-        Release::V0_2 | Release::V0_3 | Release::V0_4 => {
+        Release::V0_2 | Release::V0_3 | Release::V0_4 | Release::V0_5 => {
             let root = TestCaller::root(&cluster);
             root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
             root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();

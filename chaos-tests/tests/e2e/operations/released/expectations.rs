@@ -71,6 +71,9 @@ pub(super) struct Expectations {
     /// The arguments of a `who-can` command for a past period, which must list the token `left`.
     #[serde(default)]
     pub(super) past: Vec<String>,
+    /// Ciphertexts of the key `chained`, which only the increments in `beside/chain` restore.
+    #[serde(default)]
+    pub(super) chain: Vec<String>,
     #[serde(flatten)]
     protocols: ProtocolProbes,
 }
