@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! dir/  LOCK  node.json  doubt.json (while the node is fenced)
+//!       DIVERGED    and other markers, which a healthy node does not have
 //!       log/        the log, the vote, the markers            (crate wal)
 //!       state/      CURRENT  OPENING  gen-<n>/                 (sled, one generation in use)
 //!                   VERIFY  <n>-<index>.index
@@ -43,6 +44,8 @@ mod state;
 mod status;
 mod storage;
 mod subscribers;
+#[cfg(feature = "testing")]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -62,6 +65,7 @@ pub use replica::{CommittedCommand, PurgeError, Replica};
 pub use restore::seed::{SeedSummary, seed_replica};
 pub use restore::survivor::SurvivingReplica;
 pub use startup::RecoveredReplica;
-pub use state::{StateReader, View};
+pub use state::{Digests, StateReader, View};
 pub use status::{ReplicaStatus, Role, SnapshotProgress, StateDigest};
+pub use storage::marker::Marker;
 pub use subscribers::Subscriber;

@@ -3,6 +3,7 @@
 //! The submodules implement reads, proposals, membership changes, leadership transfer and export.
 //! The `startup` module opens a replica.
 
+mod divergence;
 mod export;
 mod handover;
 mod membership;

@@ -6,6 +6,7 @@ pub(crate) mod corruption;
 pub(crate) mod digest;
 pub(crate) mod files;
 pub(crate) mod index_file;
+pub(crate) mod marker;
 pub(crate) mod raft_format;
 pub(crate) mod scrub;
 pub(crate) mod state_meta;

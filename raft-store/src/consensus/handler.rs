@@ -227,6 +227,9 @@ impl RaftHandler {
     /// entries were applied since that snapshot, also starts building a new one, in case the peer
     /// finds this one too old and asks again.
     async fn offer(&self) -> Option<SnapshotOffer> {
+        if self.state.0.divergence().is_diverged() {
+            return None;
+        }
         let newest = self.snapshots.newest();
         let last_index = newest.as_ref().map_or(0, SnapshotFile::index);
         if let Some(raft) = self.raft.get() {

@@ -62,6 +62,9 @@ impl Replica {
     ) -> BoxFuture<'_, Result<CommittedCommand, ProposeError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+            if self.is_diverged() {
+                return Err(ProposeError::NotLeader { leader: None });
+            }
             let proposal = Proposal(command.to_bytes().into());
             // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
             // below.

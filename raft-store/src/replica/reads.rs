@@ -16,6 +16,9 @@ impl Replica {
     /// committed entries are applied. Reads made afterwards are linearizable.
     pub fn barrier(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
         Box::pin(async move {
+            if self.is_diverged() {
+                return Err(BarrierError::NotLeader { leader: None });
+            }
             let _stage = stages::enter(Stage::Commit);
             let time_limit = deadline.saturating_duration_since(Instant::now());
             let ready =
@@ -62,7 +65,7 @@ impl Replica {
     /// commit in the returned term. A caller that passes the term to [`Replica::propose_in_term`]
     /// therefore needs no read barrier.
     pub fn read_as_leader<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> Option<(u64, T)> {
-        let term = self.leader_term().ok()?;
+        let term = self.leader_term().ok().filter(|_| !self.is_diverged())?;
         self.0.store.read_if_applied_in(term, read_fn).map(|result| (term, result))
     }
 }

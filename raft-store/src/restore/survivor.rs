@@ -59,6 +59,11 @@ impl SurvivingReplica {
         Ok(Self { store, log, tail: effects.changes, meta: effects.meta, committed, _lock: lock })
     }
 
+    /// Whether the state was found to differ from a majority's.
+    pub fn is_diverged(&self) -> bool {
+        self.store.divergence().is_diverged()
+    }
+
     /// The index of the last entry in the log.
     pub fn last_index(&self) -> u64 {
         self.meta.index()

@@ -18,6 +18,7 @@ use crate::config::Config;
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::state::current::CurrentPointer;
 use crate::state::damage::DamageMonitor;
+use crate::state::divergence::Divergence;
 use crate::state::layer::Layer;
 use crate::state::layers_index::LayersIndex;
 use crate::state::open_generation::OpenGeneration;
@@ -52,6 +53,7 @@ pub(crate) struct Generations {
     next: AtomicU64,
     startup_check_bytes: u64,
     damage: Arc<DamageMonitor>,
+    divergence: Arc<Divergence>,
 }
 
 /// An error from opening the state's sled directory.
@@ -83,7 +85,12 @@ impl Generations {
             next,
             startup_check_bytes: config.startup_check_bytes,
             damage: Arc::new(DamageMonitor::new(config)),
+            divergence: Arc::new(Divergence::open(config)?),
         })
+    }
+
+    pub(crate) fn divergence(&self) -> &Divergence {
+        &self.divergence
     }
 
     pub(crate) fn damage(&self) -> &DamageMonitor {

@@ -14,6 +14,7 @@ use openraft::{EntryPayload, OptionalSend};
 use crate::disk_budget::DiskBudget;
 use crate::metrics::SNAPSHOT_INSTALLS;
 use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile, size_estimate};
+use crate::state::divergence::is_digest_index;
 use crate::state::log_size::LogSize;
 use crate::state::overlay::Overlay;
 use crate::state::snapshot_builder::SnapshotBuilder;
@@ -25,10 +26,8 @@ use crate::storage::state_meta::StateMeta;
 use crate::subscribers::Subscribers;
 use crate::types::{ApplyResult, Entry, LogId, Membership, SnapshotMeta, TypeConfig, term_of};
 
-/// The maximum number of entries applied in one batch. Readers are blocked while a batch is
-/// written.
-const BATCH_ENTRIES: usize = 256;
-/// A batch also ends at this size, because applying it keeps Raft's thread from other work.
+/// A batch ends at each index whose digest is kept, and at this size. Applying it blocks readers and
+/// keeps Raft's thread from other work.
 const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
@@ -222,8 +221,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 if let EntryPayload::Normal(proposal) = &entry.0.payload {
                     bytes += proposal.0.len();
                 }
+                let needs_digest = is_digest_index(entry.0.log_id.index());
                 batch.push(entry);
-                if batch.len() == BATCH_ENTRIES || bytes >= BATCH_BYTES {
+                if needs_digest || bytes >= BATCH_BYTES {
                     self.apply_batch(std::mem::take(&mut batch)).await?;
                     bytes = 0;
                     // Let heartbeats through while a long backlog is applied.

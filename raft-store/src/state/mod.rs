@@ -7,6 +7,7 @@
 mod chunk;
 mod current;
 mod damage;
+mod divergence;
 mod filter;
 mod flusher;
 mod freeze;
@@ -29,6 +30,7 @@ mod store;
 mod view;
 
 pub(crate) use damage::DamageMonitor;
+pub use divergence::Digests;
 pub(crate) use generation::{GenerationError, Generations};
 pub(crate) use journal::Journal;
 pub use journal::StateDelta;

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use crate::fatal::FatalSignal;
 use crate::leaves::{LeafStore, is_disk_full};
 use crate::state::damage::damage_message;
+use crate::state::divergence::Divergence;
 use crate::state::flusher::{self, FlushRequest};
 use crate::state::freeze::FrozenState;
 use crate::state::generation::Generations;
@@ -158,6 +159,10 @@ impl StateStore {
         &self.generations
     }
 
+    pub(crate) fn divergence(&self) -> &Divergence {
+        self.generations.divergence()
+    }
+
     pub(crate) fn fatal(&self) -> &FatalSignal {
         &self.fatal
     }
@@ -190,6 +195,7 @@ impl StateStore {
     ) -> Result<(), StateReadError> {
         let key = self.generations.key();
         let staged = self.inner().loaded.stage(key, &changes, &mut state_meta)?;
+        self.divergence().record(&state_meta);
         let mut inner = self.inner_mut();
         if let Some(watched) = &mut inner.changed_keys {
             watched.extend(changes.keys().cloned());
