@@ -369,6 +369,13 @@ impl Drop for DevCluster {
             node.process.kill();
         }
         dev::stop(&mut self.dev);
+        let has_diverged = |node: &&Node| node.data_dir.join("replica/DIVERGED").exists();
+        if let Some(node) =
+            self.nodes.iter().find(has_diverged).filter(|_| !std::thread::panicking())
+        {
+            let folder = self.folder.take().map(TempDir::keep);
+            panic!("the cluster named {} as diverged; kept: {folder:?}", node.name);
+        }
         if std::thread::panicking()
             && let Some(folder) = self.folder.take()
         {

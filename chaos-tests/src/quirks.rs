@@ -8,6 +8,7 @@ use crate::tools;
 
 const SOURCE: &str = include_str!("../../crypto/hsm/tests/quirks/quirks.c");
 const VENDORS: &str = include_str!("../../crypto/hsm/tests/quirks/vendors.h");
+const WRONG_RESULTS: &str = include_str!("../../crypto/hsm/tests/quirks/wrong_results.h");
 
 /// Controls the fault-injecting PKCS#11 shim of one node.
 #[derive(Clone, Debug)]
@@ -21,6 +22,7 @@ impl Quirks {
     pub fn install(config: &Path) -> Self {
         let folder = config.parent().expect("the path has a parent").to_owned();
         let source = SOURCE.replace("#include \"vendors.h\"", VENDORS);
+        let source = source.replace("#include \"wrong_results.h\"", WRONG_RESULTS);
         let module = tools::build(&source, "quirks.so", &folder).expect("a C compiler");
         let text = fs::read_to_string(config).expect("a configuration");
         let mut table: toml::Table = toml::from_str(&text).expect("valid TOML");
@@ -41,6 +43,14 @@ impl Quirks {
         let fresh = self.folder.join("quirks.fresh");
         fs::write(&fresh, quirks).expect("written");
         fs::rename(fresh, self.folder.join("quirks")).expect("renamed");
+    }
+
+    /// Returns the function whose result `wrong=N` has changed since the last call, if any.
+    pub fn take_wrong_result(&self) -> Option<String> {
+        let file = self.folder.join("quirks.wrong");
+        let function = fs::read_to_string(&file).ok()?;
+        fs::remove_file(file).expect("removed");
+        Some(function)
     }
 
     /// Returns one line per PKCS#11 login so far: the word `login` and the return code.

@@ -114,6 +114,17 @@ impl KitPrivateKey {
         Ok(kek_wrap::wrap(recipient, &kek)?)
     }
 
+    /// Returns those of the wrapped `copies` of a KEK that pass [`Self::check`]. Fails if none does.
+    pub fn intact_copies(
+        &self,
+        mut copies: Vec<Vec<u8>>,
+        kek: &[u8; 16],
+        canary: &[u8],
+    ) -> Result<Vec<Vec<u8>>, KitError> {
+        copies.retain(|copy| self.check(copy, kek, canary).is_ok());
+        if copies.is_empty() { Err(KitError::WrongKit) } else { Ok(copies) }
+    }
+
     /// Checks that this recovery kit can unwrap the KEK in `escrowed`, and that the KEK decrypts
     /// the known test ciphertext `canary`. Used to rehearse disaster recovery.
     pub fn check(&self, escrowed: &[u8], kek: &[u8; 16], canary: &[u8]) -> Result<(), KitError> {

@@ -21,6 +21,8 @@ pub(crate) use restore_lock::RestoreLock;
 /// A marker file that exists during an automatic bootstrap or join. After a crash, it causes the
 /// partial data to be discarded.
 const UNFINISHED: &str = "unfinished";
+/// A marker file that makes the next start wait for `join --replace`, although the HSM is the same.
+const REPLACE: &str = "replace";
 /// The subdirectory to which a node moves its old data after it is removed from the cluster. The
 /// data stays there for inspection until the node has rejoined.
 const FORMER: &str = "former";
@@ -138,6 +140,20 @@ impl DataDir {
 
     pub(crate) fn mark_finished(&self) -> Result<(), DataDirError> {
         remove(&self.path.join(UNFINISHED))
+    }
+
+    /// Makes the next start give up the membership, so that the node can join as a new member.
+    pub(crate) fn request_replacement(&self) -> Result<(), DataDirError> {
+        let path = self.path.join(REPLACE);
+        File::create(&path).map(drop).map_err(|source| DataDirError::Io { path, source })
+    }
+
+    /// Returns whether a replacement was requested. The request holds for one start, so that a
+    /// restart after a failed join resumes the old membership.
+    pub(crate) fn take_replacement_request(&self) -> Result<bool, DataDirError> {
+        let path = self.path.join(REPLACE);
+        let is_requested = path.exists();
+        remove(&path).map(|()| is_requested)
     }
 
     /// Moves a removed node's data aside, replacing any earlier copy, so that the node can join

@@ -13,3 +13,4 @@ pub(crate) mod tokens;
 pub(crate) mod usage;
 pub(crate) mod vectors;
 pub(crate) mod wrong_pin;
+pub(crate) mod wrong_results;

@@ -91,7 +91,9 @@ pub(super) fn finding(Finding { id, severity, message, fix }: Finding) -> Item {
     let link = match id.as_str() {
         "exposed_keys" => Some(Url::new("/ui/keys").query("finding", "exposed")),
         "fault_tolerance" | "node_down" | "hsm_unavailable" | "low_disk_space" | "node_warning"
-        | "backup_behind" => Some(Url::new("/ui/cluster")),
+        | "backup_behind" | "hsm_mismatch" | "rewrap_blocked" | "state_mismatch" => {
+            Some(Url::new("/ui/cluster"))
+        }
         _ => None,
     };
     let (problem, advice) = message.split_once(". ").unwrap_or((&message, ""));

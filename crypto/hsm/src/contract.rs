@@ -62,6 +62,17 @@ pub(crate) trait Session {
 
     fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault>;
 
+    /// Fails with `HsmError::BadShare` unless `share` unwraps to a KEK that decrypts `canary`.
+    /// Stores nothing.
+    fn check_share(
+        &mut self,
+        name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault>;
+
+    /// Stores a KEK unless the token has it, and checks that the stored KEK decrypts `canary`.
     fn import_kek(
         &mut self,
         name: &str,

@@ -107,6 +107,9 @@ pub enum HsmError {
     Deadline(Duration),
     #[error("the token fails: {0}")]
     Device(String),
+    /// The token's results failed their checks repeatedly, so it is out of use for a while.
+    #[error("the token returns wrong results: {0}")]
+    Mismatch(&'static str),
     #[error("the slot is closed")]
     Closed,
 }
@@ -124,6 +127,7 @@ impl HsmError {
             Self::Busy => Outcome::Busy,
             Self::Deadline(_) => Outcome::Deadline,
             Self::Device(_) => Outcome::Device,
+            Self::Mismatch(_) => Outcome::Mismatch,
             Self::Closed => Outcome::Closed,
         }
     }

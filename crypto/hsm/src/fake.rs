@@ -176,6 +176,10 @@ impl Session for FakeSession {
         Err(NO_KEYS)
     }
 
+    fn check_share(&mut self, _: &str, _: KekId, _: &[u8], _: &[u8]) -> Result<(), Fault> {
+        Err(NO_KEYS)
+    }
+
     fn import_kek(&mut self, _: &str, _: KekId, _: &[u8], _: &[u8]) -> Result<(), Fault> {
         Err(NO_KEYS)
     }

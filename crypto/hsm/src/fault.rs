@@ -18,6 +18,8 @@ pub(crate) enum Fault {
     Device(String),
     /// Decryption failed, because of either a corrupt ciphertext or a failing device.
     DecryptFailed(String),
+    /// The call succeeded, but its result failed a check. The text says what the token did.
+    Mismatch(&'static str),
     /// A failure that neither a retry nor recovery can fix.
     Permanent(HsmError),
 }
@@ -51,6 +53,7 @@ impl Fault {
     pub(crate) fn into_error(self) -> HsmError {
         match self {
             Self::Missing(error) | Self::Permanent(error) => error,
+            Self::Mismatch(cause) => HsmError::Mismatch(cause),
             Self::Session(reason)
             | Self::SessionLimit(reason)
             | Self::Login(reason)

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use crypto::GcmCiphertext;
+
 /// The ID of a KEK, chosen by the caller that generates it. Stored as `CKA_ID` on a PKCS#11 token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KekId(pub [u8; 16]);
@@ -37,4 +39,12 @@ pub struct GeneratedKek {
     pub shares: Vec<Vec<u8>>,
     /// A known plaintext encrypted under the KEK, used to verify that an HSM holds the right key.
     pub canary: Vec<u8>,
+}
+
+/// A wrapped key, with the KEK and the AAD that unwrap it.
+#[derive(Clone, Debug)]
+pub struct WrappedKey {
+    pub kek: KekId,
+    pub sealed: GcmCiphertext,
+    pub aad: Vec<u8>,
 }

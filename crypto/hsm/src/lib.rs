@@ -5,13 +5,15 @@
 //! slot, is never returned to a caller, and moves between slots only as a *share*: a copy wrapped
 //! with RSA-OAEP.
 //!
-//! [`Slot`] is the public interface. It runs calls on worker threads with deadlines, checks the
-//! token's health every second, and recovers when a device loses its sessions, login or keys.
+//! [`Slot`] is the public interface. It runs calls on worker threads with deadlines, checks
+//! their results, checks the token's health every second, and recovers when a device loses its
+//! sessions, login or keys.
 //!
 //! This crate deliberately contains no Raft and no HTTP, and it does not cache unwrapped keys.
 
 #![forbid(unsafe_code)]
 
+mod checked;
 mod config;
 mod contract;
 mod embedded;
@@ -25,6 +27,7 @@ mod kek;
 mod keys;
 mod lock;
 mod metrics;
+mod mismatches;
 mod pin;
 mod pkcs11;
 mod pool;
@@ -43,8 +46,9 @@ pub use embedded::{change_pin, check_pin, create_token};
 pub use error::{HsmError, OpenError};
 pub use health::SlotHealth;
 pub use info::{KEK_IN_MEMORY, REPLACE_TOKEN, SlotInfo};
-pub use keys::{GeneratedKek, KekId, NodeKeys};
+pub use keys::{GeneratedKek, KekId, NodeKeys, WrappedKey};
 pub use metrics::METRICS;
+pub use mismatches::Mismatches;
 pub use pin::{PinFile, PinSource, read as read_pin};
 pub use probe::report::{Finding, ProbeReport, ProbeVerdict};
 pub use probe::{ProbeOptions, probe};

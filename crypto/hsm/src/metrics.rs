@@ -15,6 +15,8 @@ telemetry::label! {
         MakeWrapped = "make_wrapped",
         Unwrap = "unwrap",
         Rewrap = "rewrap",
+        /// Another member's rewrap is checked.
+        Compare = "compare",
         Random = "random",
         /// The HSM call made by the periodic health check.
         Canary = "canary",
@@ -34,6 +36,7 @@ telemetry::label! {
         Busy = "busy",
         Deadline = "deadline",
         Device = "device",
+        Mismatch = "mismatch",
         Closed = "closed",
     }
 }
@@ -45,8 +48,10 @@ telemetry::metrics! {
     /// the token; `strongroom cluster status` shows why.
     REPLACE: Gauge = "strongroom_hsm_replace_token";
     /// HSM calls by outcome: `ok`, `integrity`, `no_such_kek`, `bad_share`, `bad_recipient`,
-    /// `no_identity`, `refused`, `busy`, `deadline`, `device`, `closed`.
+    /// `no_identity`, `refused`, `busy`, `deadline`, `device`, `mismatch`, `closed`.
     OPERATIONS: StaticVec<(Operation, Outcome), Counter> = "strongroom_hsm_operations_total";
+    /// Wrong results of this node's token. Each was discarded.
+    MISMATCHES: Counter = "strongroom_hsm_mismatches_total";
     /// The duration of calls to the slot, including the wait in the queue.
     OPERATION_SECONDS: StaticVec<Operation, Histogram> = "strongroom_hsm_operation_seconds" in buckets::CALLS;
     /// The number of HSM worker threads, each with its own session.

@@ -25,6 +25,7 @@ mod node_keys;
 mod objects;
 mod probe;
 mod profile;
+mod random;
 mod session;
 mod shared;
 mod shares;

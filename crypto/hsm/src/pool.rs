@@ -36,6 +36,7 @@ use crate::info::SlotInfo;
 use crate::kek::known_keys::KnownKeys;
 use crate::lock::lock;
 use crate::metrics::{HEALTHY, Operation};
+use crate::mismatches::MismatchTracker;
 
 /// The pool of HSM worker threads. Dropping it stops them.
 pub(crate) struct WorkerPool {
@@ -50,6 +51,7 @@ impl WorkerPool {
     pub(crate) fn start(
         hsm: Arc<dyn Hsm>,
         known_keys: Arc<KnownKeys>,
+        mismatches: Arc<MismatchTracker>,
         options: PoolOptions,
     ) -> Self {
         let queue = Arc::new(Queue::new(options.queue));
@@ -61,7 +63,7 @@ impl WorkerPool {
             queue: Arc::clone(&queue),
             deadline: options.deadline,
             workers,
-            check: HealthCheck::new(Arc::clone(&queue), known_keys, options.deadline),
+            check: HealthCheck::new(Arc::clone(&queue), known_keys, mismatches, options.deadline),
             health: health.clone(),
         };
         let supervisor = Mutex::new(thread::spawn("hsm-health", move || supervisor.run()));

@@ -1,6 +1,7 @@
 //! The public interface to a node's HSM slot.
 //!
-//! This module defines the operations. The worker pool handles threads, deadlines and recovery.
+//! This module defines the operations. `checked.rs` checks their results, and the worker pool
+//! handles threads, deadlines and recovery.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use crypto::wrapped::WrapSuite;
 use crypto::{GcmCiphertext, SecretBytes};
 use tokio::sync::{oneshot, watch};
 
+use crate::checked::CheckedSession;
 use crate::config::{PoolOptions, TokenConfig};
 use crate::contract::{Hsm, Session};
 use crate::error::{HsmError, OpenError};
@@ -16,8 +18,9 @@ use crate::fault::Fault;
 use crate::health::SlotHealth;
 use crate::info::SlotInfo;
 use crate::kek::known_keys::KnownKeys;
-use crate::keys::{GeneratedKek, KekId, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys, WrappedKey};
 use crate::metrics::{Operation, REPLACE};
+use crate::mismatches::{MismatchTracker, Mismatches};
 use crate::pool::WorkerPool;
 use crate::probe::scratch::ScratchNames;
 use crate::{embedded, pkcs11, stack};
@@ -31,16 +34,15 @@ const KEY_GENERATION_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct Slot {
     pool: Arc<WorkerPool>,
     known_keys: Arc<KnownKeys>,
+    mismatches: Arc<MismatchTracker>,
     /// An extra note appended to the device profile that `status` shows.
     remark: Option<&'static str>,
 }
 
-/// A wrapped key to rewrap under another KEK, with its old and new AAD.
+/// A wrapped key to rewrap under another KEK, with its new AAD.
 #[derive(Clone, Debug)]
 pub struct RewrapRequest {
-    /// The IV and ciphertext of the wrapped key.
-    pub sealed: GcmCiphertext,
-    pub aad: Vec<u8>,
+    pub wrapped: WrappedKey,
     pub new_aad: Vec<u8>,
 }
 
@@ -68,8 +70,10 @@ impl Slot {
     /// Starts the worker pool for a token that is already open.
     pub(crate) fn from_token(hsm: Arc<dyn Hsm>, options: PoolOptions) -> Self {
         let known_keys = Arc::new(KnownKeys::default());
-        let pool = Arc::new(WorkerPool::start(hsm, Arc::clone(&known_keys), options));
-        Self { pool, known_keys, remark: None }
+        let mismatches = Arc::new(MismatchTracker::default());
+        let pool =
+            WorkerPool::start(hsm, Arc::clone(&known_keys), Arc::clone(&mismatches), options);
+        Self { pool: Arc::new(pool), known_keys, mismatches, remark: None }
     }
 
     /// Appends a note to the description of the HSM that [`Slot::info`] returns.
@@ -93,9 +97,11 @@ impl Slot {
     pub async fn node_keys(&self, name: &str) -> Result<NodeKeys, HsmError> {
         let name = name.to_owned();
         let node_name = name.clone();
-        let find = move |session: &mut dyn Session| session.node_keys(&node_name);
+        let mismatches = Arc::clone(&self.mismatches);
+        let find =
+            move |session: &mut dyn Session| mismatches.retry(|| session.node_keys(&node_name));
         let keys = self.pool.call(Operation::NodeKeys, KEY_GENERATION_TIMEOUT, find).await?;
-        self.known_keys.set_node(name);
+        self.known_keys.set_node(name, keys.enrolment_spki.clone());
         Ok(keys)
     }
 
@@ -116,26 +122,31 @@ impl Slot {
     }
 
     /// Generates a KEK inside the HSM, wraps it to each recipient's RSA public key, and destroys
-    /// the original. This node can use the KEK later only if it is one of the recipients.
+    /// the original. This node can use the KEK later only if it is one of the recipients. Call
+    /// [`Slot::node_keys`] first.
     pub async fn generate_kek(
         &self,
         kek: KekId,
         recipients: Vec<Vec<u8>>,
     ) -> Result<GeneratedKek, HsmError> {
-        self.call(Operation::MakeEpoch, move |session| session.generate_kek(kek, &recipients)).await
+        self.call_checked(Operation::MakeEpoch, move |session| {
+            session.generate_kek(kek, &recipients)
+        })
+        .await
     }
 
     /// Unwraps a KEK, verifies that it decrypts the known test ciphertext `canary`, and stores it
-    /// in the HSM. Importing the same KEK again has no effect.
+    /// in the HSM. If the HSM has the KEK already, only verifies it.
     pub async fn import_kek(
         &self,
         kek: KekId,
         share: Vec<u8>,
         canary: Vec<u8>,
     ) -> Result<(), HsmError> {
-        let name = self.known_keys.node()?;
-        self.call(Operation::AcceptShare, move |session| {
-            session.import_kek(&name, kek, &share, &canary)
+        self.call_checked(Operation::AcceptShare, move |session| {
+            session.import_kek(kek, &share, &canary)?;
+            session.known_keys.add_canary(kek, canary.clone());
+            Ok(())
         })
         .await
     }
@@ -183,24 +194,19 @@ impl Slot {
         key: SecretBytes,
         aad: Vec<u8>,
     ) -> Result<GcmCiphertext, HsmError> {
-        let known_keys = Arc::clone(&self.known_keys);
-        self.call(Operation::Wrap, move |session| {
-            session.wrap(kek, &key, &aad).map_err(|fault| known_keys.diagnose(session, kek, fault))
-        })
-        .await
+        self.call_with_kek(Operation::Wrap, kek, move |session| session.wrap(kek, &key, &aad)).await
     }
 
-    /// Generates a key from the token's RNG and wraps it like [`Slot::wrap`], in one call.
+    /// Generates a key with the token's RNG and wraps it like [`Slot::wrap`], in one call.
     pub async fn generate_wrapped(
         &self,
         kek: KekId,
         length: usize,
         aad: Vec<u8>,
     ) -> Result<GcmCiphertext, HsmError> {
-        let known_keys = Arc::clone(&self.known_keys);
-        self.call(Operation::MakeWrapped, move |session| {
-            let key = session.random(length)?;
-            session.wrap(kek, &key, &aad).map_err(|fault| known_keys.diagnose(session, kek, fault))
+        self.call_with_kek(Operation::MakeWrapped, kek, move |checked| {
+            let key = checked.session.random(length)?;
+            checked.wrap(kek, &key, &aad)
         })
         .await
     }
@@ -214,38 +220,66 @@ impl Slot {
         sealed: GcmCiphertext,
         aad: Vec<u8>,
     ) -> Result<SecretBytes, HsmError> {
-        let known_keys = Arc::clone(&self.known_keys);
-        self.call(Operation::Unwrap, move |session| {
-            let unwrapped = session.unwrap(kek, &sealed, &aad);
-            unwrapped.map_err(|fault| known_keys.diagnose(session, kek, fault))
+        let wrapped = WrappedKey { kek, sealed, aad };
+        self.call_with_kek(Operation::Unwrap, kek, move |session| {
+            session.unwrap(&wrapped)?.ok_or(Fault::Permanent(HsmError::Integrity))
         })
         .await
     }
 
-    /// Rewraps keys from one KEK to another in one call, so that plaintext keys never leave the
-    /// worker thread. A corrupt key yields `None`.
+    /// Rewraps keys under the KEK `to` in one call, so that plaintext keys never leave the worker
+    /// thread. A corrupt key yields `None`.
     pub async fn rewrap(
         &self,
-        from: KekId,
         to: KekId,
-        blobs: Vec<RewrapRequest>,
+        requests: Vec<RewrapRequest>,
     ) -> Result<Vec<Option<GcmCiphertext>>, HsmError> {
-        let known_keys = Arc::clone(&self.known_keys);
-        self.call(Operation::Rewrap, move |session| {
-            blobs.iter().map(|blob| rewrap_one(session, &known_keys, [from, to], blob)).collect()
+        self.call_with_kek(Operation::Rewrap, to, move |session| {
+            let rewrap = |RewrapRequest { wrapped, new_aad }: &RewrapRequest| {
+                session.unwrap(wrapped)?.map(|key| session.wrap(to, &key, new_aad)).transpose()
+            };
+            requests.iter().map(rewrap).collect()
+        })
+        .await
+    }
+
+    /// Returns whether each pair of wrapped keys is intact and holds the same key.
+    pub async fn compare(&self, pairs: Vec<[WrappedKey; 2]>) -> Result<Vec<bool>, HsmError> {
+        self.call_checked(Operation::Compare, move |session| {
+            pairs.iter().map(|pair| session.are_equal(pair)).collect()
         })
         .await
     }
 
     /// Random bytes from the token.
     pub async fn random(&self, length: usize) -> Result<SecretBytes, HsmError> {
-        self.call(Operation::Random, move |session| session.random(length)).await
+        self.call_checked(Operation::Random, move |checked| checked.session.random(length)).await
     }
 
-    /// Registers a known test ciphertext (canary) for a KEK. Every second, the health check
-    /// decrypts the one that was registered last.
+    /// Registers a known test ciphertext (canary) for a KEK. Every use of the KEK then checks it.
+    pub fn add_canary(&self, kek: KekId, canary: Vec<u8>) {
+        self.known_keys.add_canary(kek, canary);
+    }
+
+    /// Like [`Slot::add_canary`], but also makes the health check decrypt this canary every second.
     pub fn set_canary(&self, kek: KekId, canary: Vec<u8>) {
-        self.known_keys.set_canary(kek, canary);
+        self.known_keys.add_canary(kek, canary);
+        self.known_keys.monitor(kek);
+    }
+
+    /// Subscribes to the token's wrong results. The value is `None` until the first one.
+    pub fn mismatches(&self) -> watch::Receiver<Option<Mismatches>> {
+        self.mismatches.subscribe()
+    }
+
+    /// Makes the next health checks more thorough, because another token disagrees with this one.
+    pub fn request_self_test(&self) {
+        self.mismatches.request_self_test();
+    }
+
+    /// Takes the token out of use for a while, because two other tokens disagree with it.
+    pub fn suspend(&self) {
+        self.mismatches.suspend("two other tokens disagree with it about a rewrapped key");
     }
 
     /// Subscribes to the results of the HSM slot's periodic health check.
@@ -283,20 +317,35 @@ impl Slot {
     ) -> Result<T, HsmError> {
         self.pool.call(operation, self.pool.deadline(), attempt).await
     }
-}
 
-fn rewrap_one(
-    session: &mut dyn Session,
-    known_keys: &KnownKeys,
-    [from, to]: [KekId; 2],
-    RewrapRequest { sealed, aad, new_aad }: &RewrapRequest,
-) -> Result<Option<GcmCiphertext>, Fault> {
-    let unwrapped = session.unwrap(from, sealed, aad);
-    let key = match unwrapped.map_err(|fault| known_keys.diagnose(session, from, fault)) {
-        Ok(key) => key,
-        Err(Fault::Permanent(HsmError::Integrity)) => return Ok(None),
-        Err(fault) => return Err(fault),
-    };
-    let wrapped = session.wrap(to, &key, new_aad);
-    wrapped.map(Some).map_err(|fault| known_keys.diagnose(session, to, fault))
+    /// Makes a call, and repeats it if its result fails a check.
+    async fn call_checked<T: Send + 'static>(
+        &self,
+        operation: Operation,
+        mut attempt: impl FnMut(&mut CheckedSession<'_>) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, HsmError> {
+        let known_keys = Arc::clone(&self.known_keys);
+        let mismatches = Arc::clone(&self.mismatches);
+        self.call(operation, move |session| {
+            mismatches.check_not_suspended()?;
+            let mut checked = CheckedSession { session, known_keys: &known_keys };
+            mismatches.retry(|| attempt(&mut checked))
+        })
+        .await
+    }
+
+    /// Like [`Self::call_checked`], but also checks the canary of `kek` afterwards.
+    async fn call_with_kek<T: Send + 'static>(
+        &self,
+        operation: Operation,
+        kek: KekId,
+        mut attempt: impl FnMut(&mut CheckedSession<'_>) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, HsmError> {
+        self.call_checked(operation, move |session| {
+            let result = attempt(session)?;
+            session.check_canary(kek)?;
+            Ok(result)
+        })
+        .await
+    }
 }

@@ -1,10 +1,12 @@
-//! Test tokens for other crates: an in-memory token, and an embedded token that can be unplugged.
+//! Test tokens for other crates: an in-memory token, and an embedded token that can be unplugged
+//! or return wrong results.
 //!
 //! A marker file next to the token simulates unplugging, so a test needs only the token's path.
 //! While the marker exists, every call and recovery fails as it would on a missing device.
 
 mod enrolment_keys;
 mod memory;
+mod wrong_results;
 
 use std::fs;
 use std::io;
@@ -15,10 +17,11 @@ use crypto::{GcmCiphertext, SecretBytes};
 use secrecy::SecretString;
 
 pub use self::memory::in_memory;
+pub use self::wrong_results::{Corruption, WrongResults, wrong_results};
 use crate::config::PoolOptions;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::embedded;
-use crate::error::OpenError;
+use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 use crate::info::SlotInfo;
 use crate::keys::{GeneratedKek, KekId, NodeKeys};
@@ -32,11 +35,12 @@ pub fn open(
     options: PoolOptions,
 ) -> Result<Slot, OpenError> {
     let present = PresenceCheck(unplugged_marker(&path));
+    let wrong = wrong_results(&path);
     let token = embedded::EmbeddedToken::open(path, pin)?;
     token
         .ensure_node_keys(node, enrolment_keys::next_key)
         .map_err(|fault| OpenError::Unusable { reason: fault.into_error().to_string() })?;
-    Ok(Slot::from_token(Arc::new(RemovableToken { token, present }), options))
+    Ok(Slot::from_token(Arc::new(RemovableToken { token, present, wrong }), options))
 }
 
 /// Simulates unplugging the token at this path.
@@ -65,6 +69,7 @@ impl PresenceCheck {
 struct RemovableToken {
     token: embedded::EmbeddedToken,
     present: PresenceCheck,
+    wrong: WrongResults,
 }
 
 impl Hsm for RemovableToken {
@@ -77,6 +82,7 @@ impl Hsm for RemovableToken {
         Ok(Box::new(RemovableSession {
             session: self.token.session()?,
             present: self.present.clone(),
+            wrong: self.wrong.clone(),
         }))
     }
 
@@ -101,12 +107,19 @@ impl Hsm for RemovableToken {
 struct RemovableSession {
     session: Box<dyn Session>,
     present: PresenceCheck,
+    wrong: WrongResults,
 }
 
 impl RemovableSession {
     fn session(&mut self) -> Result<&mut dyn Session, Fault> {
         self.present.check()?;
         Ok(&mut *self.session)
+    }
+
+    /// Simulates a share that unwraps to a wrong KEK, which fails the token's check of the canary.
+    fn unwrap_share(&self) -> Result<(), HsmError> {
+        let wrong = HsmError::BadShare("it does not decrypt the canary".to_owned());
+        if self.wrong.is_due() { Err(wrong) } else { Ok(()) }
     }
 }
 
@@ -116,11 +129,29 @@ impl Session for RemovableSession {
     }
 
     fn sign(&mut self, name: &str, message: &[u8]) -> Result<Vec<u8>, Fault> {
-        self.session()?.sign(name, message)
+        let mut signature = self.session()?.sign(name, message)?;
+        self.wrong.corrupt_once(&mut signature);
+        Ok(signature)
     }
 
     fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
-        self.session()?.generate_kek(kek, recipients)
+        let mut generated = self.session()?.generate_kek(kek, recipients)?;
+        for (position, share) in generated.shares.iter_mut().enumerate() {
+            self.wrong.corrupt_share(position, share);
+        }
+        self.wrong.corrupt_once(&mut generated.canary);
+        Ok(generated)
+    }
+
+    fn check_share(
+        &mut self,
+        name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault> {
+        self.unwrap_share()?;
+        self.session()?.check_share(name, kek, share, canary)
     }
 
     fn import_kek(
@@ -130,6 +161,7 @@ impl Session for RemovableSession {
         share: &[u8],
         canary: &[u8],
     ) -> Result<(), Fault> {
+        self.unwrap_share()?;
         self.session()?.import_kek(name, kek, share, canary)
     }
 
@@ -142,7 +174,9 @@ impl Session for RemovableSession {
     }
 
     fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
-        self.session()?.wrap(kek, key, aad)
+        let mut sealed = self.session()?.wrap(kek, key, aad)?;
+        self.wrong.corrupt_wrapped(&mut sealed.ciphertext);
+        Ok(sealed)
     }
 
     fn unwrap(
@@ -151,7 +185,8 @@ impl Session for RemovableSession {
         sealed: &GcmCiphertext,
         aad: &[u8],
     ) -> Result<SecretBytes, Fault> {
-        self.session()?.unwrap(kek, sealed, aad)
+        let key = self.session()?.unwrap(kek, sealed, aad)?;
+        self.wrong.corrupt_unwrapped(kek, aad, &key)
     }
 
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {

@@ -17,5 +17,6 @@ pub use settings::{
     ProtocolSettingsPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
 };
 pub use state::{
-    Cluster, FORMAT, FORMAT_6, FORMAT_7, FORMAT_OLDEST, NewerFormat, check_format_supported,
+    Cluster, FORMAT, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_OLDEST, NewerFormat,
+    check_format_supported,
 };

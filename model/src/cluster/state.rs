@@ -24,17 +24,22 @@ use trust::Operators;
 ///    preferred zone; certificate authorities and ACME; external key stores; purges; records of
 ///    backups and drills; suspended credentials.
 /// 7. The erasure hold after a restore or recovery; suspended ACME accounts; continuous backup;
-///    `backup_before_use`; rejection of a KEK that is wrapped to a removed member.
+///    `backup_before_use`; rejection of a KEK that is wrapped to a removed member; linked keys;
+///    external intermediates and client certificates; ACME contacts and order details; the OpenID key.
+/// 8. A second copy of each KEK for each recovery kit.
 ///
-/// Formats 1 to 6 are released, so their bytes and semantics must never change. New kinds of data
-/// belong to format 7.
-pub const FORMAT: u16 = 7;
+/// Formats 1 to 7 are released, so their bytes and semantics must never change. New records and new
+/// rules in `apply` belong to format 8.
+pub const FORMAT: u16 = 8;
 
 /// The state format that release 0.4 introduced.
 pub const FORMAT_6: u16 = 6;
 
 /// The state format that release 0.5 introduced.
 pub const FORMAT_7: u16 = 7;
+
+/// The state format that release 0.6 introduces.
+pub const FORMAT_8: u16 = 8;
 
 /// The oldest state format that this build supports. Every Raft log starts in this format and is
 /// upgraded by [`crate::SwitchFormat`] entries, so replay uses the original semantics.

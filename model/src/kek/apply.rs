@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::{Epoch, KitId, NodeId};
 
-use super::change::{KekChange, NewEpoch, RewrappedVersion};
+use super::change::{KekChange, NewEpoch, ProposeTwiceEscrowedEpoch, RewrappedVersion};
 use super::count::EpochIndexUpdate;
 use super::record_keys as at;
 use super::state::{EpochState, KekEpoch, WrapCounts};
@@ -27,6 +27,7 @@ impl ApplyContext<'_> {
             KekChange::ProposeEscrowedEpoch(it) => {
                 self.propose_escrowed_epoch(&it.epoch, &it.escrow)
             }
+            KekChange::ProposeTwiceEscrowedEpoch(new) => self.propose_twice_escrowed_epoch(new),
             KekChange::AcknowledgeEpoch(it) => self.acknowledge_epoch(it.epoch, it.node),
             KekChange::Rewrap(it) => self.rewrap(it.from, &it.items),
             KekChange::RetireEpoch(it) => self.retire_epoch(it.epoch),
@@ -85,18 +86,24 @@ impl ApplyContext<'_> {
             if self.draft.get(&crate::at::kit(*kit))?.is_none() {
                 return Err(Reject::NotFound(format!("the kit {kit}")).into());
             }
-            if share.len() > SHARE_BYTES_MAX {
-                let actual = share.len();
-                let message = format!(
-                    "a recovery kit's KEK share has {actual} bytes, but must have at most \
-                     {SHARE_BYTES_MAX}"
-                );
-                return Err(Reject::Invalid(message).into());
-            }
+            check_share_size(share)?;
         }
         let receipt = self.propose_epoch(new)?;
         for (kit, share) in escrow {
             self.draft.put(crate::at::escrow(new.epoch, *kit), share);
+        }
+        Ok(receipt)
+    }
+
+    fn propose_twice_escrowed_epoch(
+        &mut self,
+        ProposeTwiceEscrowedEpoch { epoch, escrow }: &ProposeTwiceEscrowedEpoch,
+    ) -> Result<Receipt, ApplyError> {
+        escrow.values().try_for_each(|(_, second)| check_share_size(second))?;
+        let first = escrow.iter().map(|(kit, (first, _))| (*kit, first.clone())).collect();
+        let receipt = self.propose_escrowed_epoch(epoch, &first)?;
+        for (kit, (_, second)) in escrow {
+            self.draft.put(crate::at::second_escrow(epoch.epoch, *kit), second);
         }
         Ok(receipt)
     }
@@ -238,4 +245,14 @@ impl ApplyContext<'_> {
         Ok(read(&self.draft, &at::epoch(epoch))?
             .ok_or_else(|| Reject::NotFound(format!("epoch {epoch}")))?)
     }
+}
+
+fn check_share_size(share: &[u8]) -> Result<(), Reject> {
+    let actual = share.len();
+    if actual > SHARE_BYTES_MAX {
+        return Err(Reject::Invalid(format!(
+            "a recovery kit's KEK share has {actual} bytes, but must have at most {SHARE_BYTES_MAX}"
+        )));
+    }
+    Ok(())
 }

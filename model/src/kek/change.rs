@@ -14,6 +14,7 @@ changes! {
     KekChange(change) {
         ProposeEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
         ProposeEscrowedEpoch -> KekEpoch, since 2, reserve true, text false, sensitive [];
+        ProposeTwiceEscrowedEpoch -> KekEpoch, since 8, reserve true, text false, sensitive [];
         AcknowledgeEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
         Rewrap -> u32, since 1, reserve false, text false, sensitive [];
         RetireEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
@@ -40,6 +41,14 @@ pub struct ProposeEpoch(pub NewEpoch);
 pub struct ProposeEscrowedEpoch {
     pub epoch: NewEpoch,
     pub escrow: BTreeMap<KitId, Vec<u8>>,
+}
+
+/// Proposes a KEK epoch whose KEK was wrapped twice for each recovery kit. No member can check such
+/// a copy, so the second one stands in if the token got the first one wrong.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct ProposeTwiceEscrowedEpoch {
+    pub epoch: NewEpoch,
+    pub escrow: BTreeMap<KitId, (Vec<u8>, Vec<u8>)>,
 }
 
 /// Confirms that a member's HSM holds the KEK of this epoch.

@@ -10,7 +10,7 @@ pub(crate) mod view;
 
 pub use change::{
     AcknowledgeEpoch, ForgetEpoch, KekChange, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch,
-    RetireEpoch, Rewrap, RewrappedVersion,
+    ProposeTwiceEscrowedEpoch, RetireEpoch, Rewrap, RewrappedVersion,
 };
 pub(crate) use count::EpochIndexUpdate;
 pub use state::{EpochState, KekEpoch, WrapCounts};

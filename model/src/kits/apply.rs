@@ -8,7 +8,7 @@ use super::change::KitChange;
 use super::state::{KITS_MAX, Kit};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_kits(&mut self, change: &KitChange) -> Result<Receipt, ApplyError> {
@@ -76,6 +76,9 @@ impl ApplyContext<'_> {
     pub(crate) fn drop_escrow(&mut self, epoch: Epoch) -> Result<(), ApplyError> {
         for kit in view::escrow(&self.draft, epoch)?.into_keys() {
             self.draft.remove(at::escrow(epoch, kit));
+            if self.draft.get(&at::second_escrow(epoch, kit))?.is_some() {
+                self.draft.remove(at::second_escrow(epoch, kit));
+            }
         }
         Ok(())
     }

@@ -12,6 +12,9 @@ pub(crate) fn kit(id: KitId) -> Vec<u8> {
 pub(crate) fn escrow(epoch: Epoch, kit: KitId) -> Vec<u8> {
     record_key(tables::ESCROW, &[&epoch.0.to_be_bytes(), &kit.0])
 }
+pub(crate) fn second_escrow(epoch: Epoch, kit: KitId) -> Vec<u8> {
+    record_key(tables::SECOND_ESCROW, &[&epoch.0.to_be_bytes(), &kit.0])
+}
 pub(crate) fn escrows(epoch: Epoch) -> Vec<u8> {
     record_key(tables::ESCROW, &[&epoch.0.to_be_bytes()])
 }

@@ -57,3 +57,14 @@ pub fn escrow(
         .map(|(record, bytes)| Ok((at::parse_escrow(record)?, parse(record, bytes)?)))
         .collect()
 }
+
+/// Returns every copy of an epoch's KEK for one kit. A KEK that was generated in format 8 or later
+/// has two, either of which may be wrong.
+pub fn escrow_copies(
+    records: &dyn Records,
+    epoch: Epoch,
+    kit: KitId,
+) -> Result<Vec<Vec<u8>>, StateReadError> {
+    let keys = [at::escrow(epoch, kit), at::second_escrow(epoch, kit)];
+    keys.iter().filter_map(|key| read(records, key).transpose()).collect()
+}

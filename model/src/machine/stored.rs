@@ -227,4 +227,5 @@ stored! {
     Key::KeyChange::LinkVersion,
     Ca::CaChange::CreateLinkedCa,
     Ca::CaChange::RollOverLinkedCa,
+    Kek::KekChange::ProposeTwiceEscrowedEpoch,
 }

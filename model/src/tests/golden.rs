@@ -198,6 +198,7 @@ record_types! {
     141 => crate::operations::counters::CombinedUsage,
     142 => crate::KeyLink,
     143 => Time,
+    144 => Vec<u8>,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -517,8 +518,8 @@ fn every_stored_field_and_variant_matches_the_golden_file() {
     suite.check(env!("CARGO_MANIFEST_DIR"), "types.txt");
 }
 
-/// A node of release 0.4 cannot decode a change or an action that was added later, so each must
-/// require format 7 or later.
+/// A node of release 0.5 cannot decode a change or an action that was added later, so each must
+/// require format 8 or later.
 #[test]
 fn nothing_is_added_to_the_released_formats() {
     let golden = std::fs::read_to_string(golden_path("types.txt")).expect("the file is there");
@@ -526,12 +527,12 @@ fn nothing_is_added_to_the_released_formats() {
         .lines()
         .filter_map(|line| line.strip_prefix("command ")?.split_once(' '))
         .map(|(_, bytes)| decode::<Command>(&hex::decode(bytes).unwrap()).unwrap().change)
-        .filter(|change| change.format() <= 6)
+        .filter(|change| change.format() <= 7)
         .map(|change| change.name())
         .collect();
-    assert_eq!(changes.len(), 152, "`format` must return 7 or more for a new change");
-    let actions = Action::ALL.iter().filter(|action| action.required_format() <= Some(6));
-    assert_eq!(actions.count(), 246, "`required_format` must return 7 or more for a new action");
+    assert_eq!(changes.len(), 166, "`format` must return 8 or more for a new change");
+    let actions = Action::ALL.iter().filter(|action| action.required_format() <= Some(7));
+    assert_eq!(actions.count(), 252, "`required_format` must return 8 or more for a new action");
 }
 
 #[test]

@@ -340,6 +340,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | KekChange::AcknowledgeEpoch(_)
             | KekChange::RetireEpoch(_)
             | KekChange::ForgetEpoch(_)
+            | KekChange::ProposeTwiceEscrowedEpoch(_)
             | KekChange::ProposeEscrowedEpoch(_) => Vec::new(),
         },
         Change::Sink(crate::SinkChange::PutSink(it)) => {

@@ -26,8 +26,8 @@ pub(crate) struct Join {
     /// The peer address of a member; repeat it for more members
     #[arg(long = "peer", value_name = "HOST:PORT", required = true)]
     peers: Vec<String>,
-    /// Join after the node's HSM was replaced: the node becomes a new member of the same name, the old
-    /// member is removed, and its data is moved aside, not deleted
+    /// Join after the node's HSM was replaced or its state diverged: the node becomes a new member of
+    /// the same name, the old member is removed, and its data is moved aside, not deleted
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
@@ -100,10 +100,9 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
         return Ok(report_progress(&admin, true).await?);
     }
     let join = admin::Join { token: token.trim().into(), addresses: peers, replace };
-    if replace {
-        restart_for_replacement(&admin, &join).await?;
+    if !replace || restart_for_replacement(&admin, &join).await? {
+        admin.join(&join).await?;
     }
-    admin.join(&join).await?;
     Ok(report_progress(&admin, false).await?)
 }
 
@@ -153,13 +152,13 @@ async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<()
     }
 }
 
-/// For `join --replace`, after the node's HSM was swapped: asks the running server to restart, so
-/// that it opens the new HSM and waits to join as a new member.
-async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Result<(), String> {
+/// For `join --replace`: asks the running server to restart, so that it opens the HSM again and
+/// waits to join as a new member. Returns `false` if it has already joined by itself.
+async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Result<bool, String> {
     const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
     let node = admin.node().await?;
     if matches!(node.phase.as_str(), "uninitialised" | AWAITING_REPLACEMENT) {
-        return Ok(());
+        return Ok(true);
     }
     print_stderr(format_args!(
         "{} is giving up its membership as node {}",
@@ -172,7 +171,8 @@ async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Res
         tokio::time::sleep(Duration::from_millis(200)).await;
         // The socket is unavailable while the server restarts.
         let reason = match admin.node().await {
-            Ok(node) if node.phase == AWAITING_REPLACEMENT => return Ok(()),
+            Ok(node) if node.phase == AWAITING_REPLACEMENT => return Ok(true),
+            Ok(now) if now.node_id.is_some() && now.node_id != node.node_id => return Ok(false),
             Ok(node) => format!("it is {}", node.phase),
             Err(error) => error.to_string(),
         };

@@ -31,23 +31,21 @@ pub(super) fn covering_kits(records: &impl Records) -> Result<Vec<CoveringKit>, 
 
 /// Checks that `kit` decrypts every KEK that a backup needs, and returns their epochs.
 pub(super) fn check_kit(records: &impl Records, kit: &KitPrivateKey) -> Result<Vec<u32>, String> {
-    let check = |epoch: &KekEpoch| {
-        kit.check(&escrowed_kek(records, kit, epoch)?, &epoch.kek.0, &epoch.canary)
-            .map_err(|error| format!("epoch {}: {error}", epoch.epoch))?;
-        Ok(epoch.epoch.0)
-    };
+    let check = |epoch: &KekEpoch| escrowed_kek(records, kit, epoch).map(|_| epoch.epoch.0);
     needed_epochs(records)?.iter().map(check).collect()
 }
 
-/// Returns a backup's copy of a KEK for `kit`. The error names the kits to use instead.
+/// Returns a backup's intact copy of a KEK for `kit`. The error names the kits to use instead.
 pub(super) fn escrowed_kek(
     records: &impl Records,
     kit: &KitPrivateKey,
     epoch: &KekEpoch,
 ) -> Result<Vec<u8>, String> {
     let id = KitId(kit.id());
-    if let Some(kek) = view::escrow(records, epoch.epoch).map_err(text)?.remove(&id) {
-        return Ok(kek);
+    let copies = view::escrow_copies(records, epoch.epoch, id).map_err(text)?;
+    if !copies.is_empty() {
+        let intact = kit.intact_copies(copies, &epoch.kek.0, &epoch.canary);
+        return Ok(intact.map_err(|error| format!("epoch {}: {error}", epoch.epoch))?.remove(0));
     }
     let others: Vec<_> = covering_kits(records)?.into_iter().map(|other| other.id).collect();
     let advice = if others.is_empty() {

@@ -36,6 +36,9 @@ use crate::slot;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
+const DIVERGED_WARNING: &str = "this node's state differs from that of the old cluster's majority, \
+    so it may have wrong keys or permissions. Recover another node or restore a backup if you can";
+
 #[derive(clap::Args, Debug)]
 pub(crate) struct Recover {
     /// The configuration file of the surviving node; its server must be stopped
@@ -81,8 +84,11 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             survivor.committed_index(),
             wire::Time(view::now(&survivor).map_err(text)?.0)
         ));
-        let warning = newer_backup_warning(&config, &survivor).await?;
-        if let Some(warning) = &warning {
+        let mut warnings = Vec::from_iter(newer_backup_warning(&config, &survivor).await?);
+        if survivor.is_diverged() {
+            warnings.push(DIVERGED_WARNING.to_owned());
+        }
+        for warning in &warnings {
             print_stderr(format_args!("warning: {warning}"));
         }
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
@@ -92,11 +98,12 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             keys,
             &survivor,
         )?;
-        let own_share = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
+        let own_share =
+            |epoch: &KekEpoch| Ok(Vec::from_iter(epoch.shares.get(&local.node).cloned()));
         let shares = import_keks(slot, &needed_epochs(&survivor)?, own_share).await?;
-        Ok::<_, CommandError>((survivor, member, shares, warning))
+        Ok::<_, CommandError>((survivor, member, shares, warnings))
     };
-    let (_, (survivor, member, shares, warning)) = slot::with(&config, load_survivor).await?;
+    let (_, (survivor, member, shares, warnings)) = slot::with(&config, load_survivor).await?;
     let options = SuccessorOptions {
         coverage: None,
         member,
@@ -114,7 +121,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             last_term: survivor.term(),
         };
         let mut successor = plan_successor(&storage, &predecessor, options, shares)?;
-        successor.warnings.extend(warning);
+        successor.warnings.extend(warnings);
         dir.back_up_node_file(&local).map_err(text)?;
         let report = {
             let (files, all) = survivor.audit().map_err(text)?;

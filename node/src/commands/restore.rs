@@ -166,8 +166,8 @@ pub(super) async fn import_backup_keks(
     backup: &LoadedBackup,
     kit: Option<&KitPrivateKey>,
 ) -> Result<BTreeMap<Epoch, Vec<u8>>, String> {
-    let share = |epoch: &KekEpoch| find_share(&backup.records, keys, kit, epoch);
-    import_keks(slot, &needed_epochs(&backup.records)?, share).await
+    let shares = |epoch: &KekEpoch| find_shares(&backup.records, keys, kit, epoch);
+    import_keks(slot, &needed_epochs(&backup.records)?, shares).await
 }
 
 /// Plans the cluster that a backup is restored as.
@@ -191,30 +191,36 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {
     cli::kit::combine(shares).map(Some).map_err(|failure| format!("the recovery kit: {failure}"))
 }
 
-/// Returns a KEK from the backup, wrapped so that this node's HSM can import it. If the HSM
-/// belonged to a member of the old cluster or is a recovery kit, the backup already has such a copy.
-/// Otherwise the KEK is decrypted with the recovery kit and wrapped for this HSM.
-fn find_share(
+/// Returns the copies of a KEK that this node's HSM may be able to import. If the HSM belonged to a
+/// member of the old cluster or is a recovery kit, the backup has such copies. With the kit's shares,
+/// the KEK is also decrypted and wrapped for this HSM.
+fn find_shares(
     records: &impl Records,
     keys: &NodeKeys,
     kit: Option<&KitPrivateKey>,
     epoch: &KekEpoch,
-) -> Result<Option<Vec<u8>>, String> {
+) -> Result<Vec<Vec<u8>>, String> {
+    let mut shares = Vec::new();
     for member in view::members(records).map_err(text)? {
         let statement: Option<MemberStatement> = trust::decode(&member.statement).ok();
         let own = statement.is_some_and(|decoded| decoded.enrolment == keys.enrolment_spki);
-        if let Some(share) = epoch.shares.get(&member.node).filter(|_| own) {
-            return Ok(Some(share.clone()));
-        }
+        shares.extend(epoch.shares.get(&member.node).filter(|_| own).cloned());
     }
-    let mut escrow = view::escrow(records, epoch.epoch).map_err(text)?;
     for registered in view::kits(records).map_err(text)? {
         let statement: KitStatement = trust::decode(&registered.statement).map_err(text)?;
-        if statement.public == keys.enrolment_spki && escrow.contains_key(&statement.id) {
-            return Ok(escrow.remove(&statement.id));
+        if statement.public == keys.enrolment_spki {
+            shares.extend(view::escrow_copies(records, epoch.epoch, statement.id).map_err(text)?);
         }
     }
-    let Some(kit) = kit else { return Ok(None) };
-    let share = kit.rewrap(&escrowed_kek(records, kit, epoch)?, &keys.enrolment_spki);
-    share.map(Some).map_err(|error| format!("the recovery kit: {error}"))
+    let Some(kit) = kit else { return Ok(shares) };
+    let from_kit = escrowed_kek(records, kit, epoch).and_then(|escrowed| {
+        let share = kit.rewrap(&escrowed, &keys.enrolment_spki);
+        share.map_err(|error| format!("the recovery kit: {error}"))
+    });
+    match from_kit {
+        Ok(share) => shares.push(share),
+        Err(error) if shares.is_empty() => return Err(error),
+        Err(_) => {}
+    }
+    Ok(shares)
 }

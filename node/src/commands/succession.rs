@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
 use crypto::sign::{MEMBER, OperatorKey, OperatorPublic};
-use hsm::{NodeKeys, Slot};
+use hsm::{HsmError, NodeKeys, Slot};
 use model::{
     Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState, Records,
     SuccessionCause, SuccessionPlan, Tombstones, view,
@@ -163,26 +163,21 @@ pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, Str
     Ok(needed)
 }
 
-/// Imports into the HSM each KEK in `needed` that it does not hold yet. The `share` callback
-/// returns a copy of the KEK wrapped for this HSM. The import fails if the unwrapped KEK does not
-/// match its stored check value.
+/// Makes sure that the HSM holds each KEK in `needed`, and that the KEK decrypts its canary. The
+/// `find_shares` callback returns the copies of a KEK that are wrapped for this HSM, which are tried
+/// in turn.
 pub(crate) async fn import_keks(
     slot: &Slot,
     needed: &[KekEpoch],
-    share: impl Fn(&KekEpoch) -> Result<Option<Vec<u8>>, String>,
+    find_shares: impl Fn(&KekEpoch) -> Result<Vec<Vec<u8>>, String>,
 ) -> Result<BTreeMap<Epoch, Vec<u8>>, String> {
-    let mut shares = BTreeMap::new();
+    let mut imported = BTreeMap::new();
     for epoch in needed {
         let kek = hsm::KekId(epoch.kek.0);
         let number = epoch.epoch;
-        let has_kek = slot.has_kek(kek).await.map_err(|error| format!("the slot: {error}"))?;
-        let share = share(epoch)?;
-        match &share {
-            Some(share) if !has_kek => slot
-                .import_kek(kek, share.clone(), epoch.canary.clone())
-                .await
-                .map_err(|error| format!("the share of epoch {number}: {error}"))?,
-            None if !has_kek => {
+        let mut shares = find_shares(epoch)?;
+        if shares.is_empty() {
+            if !slot.has_kek(kek).await.map_err(|error| format!("the slot: {error}"))? {
                 return Err(format!(
                     "keys are wrapped under epoch {number} of the KEK, but neither this slot nor \
                      a supplied recovery kit has a share of it. `backup verify` lists the kits that open \
@@ -190,11 +185,28 @@ pub(crate) async fn import_keks(
                      or was a member needs the `node.name` that it had then"
                 ));
             }
-            Some(_) | None => {}
+            // The slot has the KEK, so the import only verifies it.
+            shares.push(Vec::new());
         }
-        shares.insert(number, share.unwrap_or_default());
+        let mut shares = shares.into_iter().peekable();
+        while let Some(share) = shares.next() {
+            match slot.import_kek(kek, share.clone(), epoch.canary.clone()).await {
+                Ok(()) => {
+                    imported.insert(number, share);
+                    break;
+                }
+                Err(HsmError::BadShare(_)) if shares.peek().is_some() => {}
+                Err(error) => return Err(format!("the share of epoch {number}: {error}")),
+            }
+        }
     }
-    Ok(shares)
+    if let Some(mismatches) = *slot.mismatches().borrow() {
+        print_stderr(format_args!(
+            "warning: the HSM returned a wrong result, which was discarded: {}. Replace it soon",
+            mismatches.last_cause
+        ));
+    }
+    Ok(imported)
 }
 
 /// Plans the new cluster that `restore` or `recover` will create, without writing anything.

@@ -17,11 +17,11 @@ use crate::admin::{
     DrainResponse, Takeover, ToSign,
 };
 
-/// Serves requests from the admin socket. Returns only when the server must restart to open a
-/// replacement HSM: the user ran `join --replace`, and the current HSM is unhealthy.
+/// Serves requests from the admin socket. Returns only when the server must restart to be
+/// replaced: the user ran `join --replace`, and the HSM is unhealthy or the state has diverged.
 pub(super) async fn handle_requests(
     mut requests: mpsc::Receiver<AdminRequest>,
-    NodeContext { config, slot, .. }: &NodeContext,
+    NodeContext { config, dir, slot, .. }: &NodeContext,
     replica: &Replica,
     cluster: &ClusterServices,
     dispatcher: &Dispatcher<Services>,
@@ -29,6 +29,14 @@ pub(super) async fn handle_requests(
 ) {
     while let Some(request) = requests.recv().await {
         match request {
+            AdminRequest::Join(join, reply) if join.replace && replica.is_diverged() => {
+                let requested = dir.request_replacement().map_err(AdminError::from);
+                let is_requested = requested.is_ok();
+                let _ = reply.send(requested);
+                if is_requested {
+                    return;
+                }
+            }
             AdminRequest::Join(join, reply)
                 if join.replace && !slot.health().borrow().is_healthy() =>
             {

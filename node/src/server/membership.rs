@@ -15,7 +15,7 @@ use super::auto_bootstrap::bootstrap_or_join;
 use super::failure::ServerError;
 use super::joining::join;
 use super::listeners::ReservedPort;
-use super::node::{NodeContext, StartMode, hsm_mismatch_message};
+use super::node::{NodeContext, StartMode, replacement_message};
 use super::waiting::StartupApi;
 use crate::admin::base64::{encode, operators, signatures};
 use crate::admin::{AdminError, AdminRequest, BootstrapRequest, BootstrapStatement, DrainResponse};
@@ -95,7 +95,7 @@ async fn wait_for_start_mode(
             && !request.replaces()
             && !matches!(request, AdminRequest::Drain(_) | AdminRequest::RetryPin(_))
         {
-            request.reject(hsm_mismatch_message(lost));
+            request.reject(replacement_message(lost, &node.keys));
             continue;
         }
         match request {

@@ -80,11 +80,17 @@ impl NodeContext {
     }
 }
 
-/// Explains that the node is waiting because its HSM does not match the member data on disk.
-pub(super) fn hsm_mismatch_message(lost: &LocalMembership) -> String {
+/// Explains why the node waits instead of resuming the membership `lost`.
+pub(super) fn replacement_message(lost: &LocalMembership, keys: &NodeKeys) -> String {
+    let member = model_types::NodeLabel::named(lost.node.0, &lost.name);
+    if lost.matches_identity(&keys.identity_spki) {
+        return format!(
+            "the state of {member} has diverged, and its replacement has begun: finish it with \
+             `strongroom join --replace`, or restart the server to let it vote again"
+        );
+    }
     format!(
-        "the data directory belongs to {}, but the HSM slot is a different one: put its \
-         slot back or, if that is lost, replace the node with `strongroom join --replace`",
-        model_types::NodeLabel::named(lost.node.0, &lost.name)
+        "the data directory belongs to {member}, but the HSM slot is a different one: put its \
+         slot back or, if that is lost, replace the node with `strongroom join --replace`"
     )
 }

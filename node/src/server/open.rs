@@ -15,7 +15,7 @@ use super::awaiting_pin::{StartupContext, open_slot};
 use super::descriptors::DescriptorBudget;
 use super::failure::ServerError;
 use super::listeners::ReservedPort;
-use super::node::{NodeContext, hsm_mismatch_message};
+use super::node::{NodeContext, replacement_message};
 use super::{bootstrap_files, certificate, listeners, metrics_listener, restore_pause};
 use crate::admin::{self, AWAITING_REPLACEMENT, AdminRequest, AdminState, LifecycleState};
 use crate::config::Config;
@@ -124,13 +124,16 @@ pub(super) async fn open(
     }
     // If the HSM does not hold the identity key that this node joined with, set the stored
     // membership aside. The node then waits for an operator instead of exiting, because a restart
-    // would not help.
+    // would not help. A node whose state has diverged does the same at an operator's request.
+    let is_replaced = dir.take_replacement_request()?;
     let (local, lost) = match local {
-        Some(local) if local.matches_identity(&keys.identity_spki) => (Some(local), None),
+        Some(local) if local.matches_identity(&keys.identity_spki) && !is_replaced => {
+            (Some(local), None)
+        }
         lost => (None, lost),
     };
     let (stage, stage_receiver) =
-        watch::channel(initial_state(&config, local.as_ref(), lost.as_ref()));
+        watch::channel(initial_state(&config, &keys, local.as_ref(), lost.as_ref()));
     let name = config.name.clone();
     let unattended = config.is_unattended();
     let admin = AdminState {
@@ -172,13 +175,14 @@ pub(super) async fn open(
 
 fn initial_state(
     config: &Config,
+    keys: &hsm::NodeKeys,
     local: Option<&LocalMembership>,
     lost: Option<&LocalMembership>,
 ) -> LifecycleState {
     let (phase, note) = match (local, lost) {
         (Some(_), _) => ("recovering", None),
         (None, None) => ("uninitialised", None),
-        (None, Some(lost)) => (AWAITING_REPLACEMENT, Some(hsm_mismatch_message(lost))),
+        (None, Some(lost)) => (AWAITING_REPLACEMENT, Some(replacement_message(lost, keys))),
     };
     if let Some(note) = &note {
         warn!("{note}");

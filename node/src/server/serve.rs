@@ -35,7 +35,7 @@ const REMOVED_EXIT_DELAY: LongWait = LongWait::from_secs(10);
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum StopReason {
     Requested,
-    /// The HSM is being replaced: restart to open the new one.
+    /// The HSM or a diverged state is being replaced: restart to join as a new member.
     Replaced,
     /// The node was removed from the cluster: restart and join again.
     Removed,

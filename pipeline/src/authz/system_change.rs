@@ -46,7 +46,7 @@ system_changes! {
     Tick, SwitchFormat, BeginAudit, BeginAccess, BeginCertificateNames, CountKeys,
     // Rotation of the KEK and the CA.
     ProposeEpoch, ProposeEscrowedEpoch, AcknowledgeEpoch, Rewrap, RetireEpoch, ForgetEpoch,
-    AdvanceAuthority,
+    ProposeTwiceEscrowedEpoch, AdvanceAuthority,
     // New key versions after an HSM was lost or the cluster was restored.
     RotateExposed, RotateSucceeded,
     // Nodes that join, change their address, or are removed by scaling down.

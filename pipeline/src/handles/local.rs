@@ -88,9 +88,10 @@ impl LocalState {
         Ok(self.0.replica.wait_applied(index, deadline).await?)
     }
 
-    /// The time since this node last knew of a live leader, or `None` if it never did.
+    /// The time since this node last knew of a live leader, or `None` if it never did. It is also
+    /// `None` if this node's state has diverged, because contact then does not make it current.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
-        self.0.replica.time_since_leader()
+        self.0.replica.time_since_leader().filter(|_| !self.0.replica.is_diverged())
     }
 
     /// The version of the state format that the cluster uses, as far as this node knows.
@@ -165,6 +166,7 @@ impl LocalState {
     pub fn may_compute_as_follower(&self) -> bool {
         self.serves_on_any_node()
             && self.is_audited()
+            && !self.0.replica.is_diverged()
             && self.0.replica.lag().is_some_and(|entries| entries <= FOLLOWER_LAG_MAX)
     }
 

@@ -157,6 +157,10 @@ impl CallerRequests {
         &self,
         request: &RequestContext,
     ) -> Result<Permit<V>, Error> {
+        if self.local.replica().is_diverged() {
+            let message = "this node's state differs from the cluster's: use another node";
+            return Err(Error::WrongState(message.into()));
+        }
         let decide = |view: &View<'_>| {
             self.decide_on(V::RULES, view, &mut request.clone(), &[], &mut |_| Ok(()))
         };

@@ -16,13 +16,14 @@ use crate::backup::{BackupSchedule, BackupService, ScheduledBackups};
 use crate::cluster_ca::{
     CaRotation, CertificateManager, CertificateNaming, CertificateOptions, NameValidator,
 };
+use crate::divergence::{DivergedMembers, DivergenceMonitor};
 use crate::doctor::{Doctor, ExpiryScanner};
 use crate::exposures::ExposureService;
 use crate::formats::FormatPoller;
 use crate::handles::{ClusterHandles, Handles};
 use crate::kek::{
-    BulkRotator, DamagedVersions, EpochGenerator, KekService, Reconciler, Rewrapper, StateObserver,
-    WrapRateLimiter,
+    BulkRotator, DamagedVersions, EpochGenerator, KekService, Reconciler, RejectedShares,
+    RewrapChecker, Rewrapper, StateObserver, WrapRateLimiter,
 };
 use crate::leadership::{FitnessMonitor, Leadership, LogClock, PreferredZone, run_as_arbiter};
 use crate::membership::drain::DrainCoordinator;
@@ -122,6 +123,7 @@ struct BackgroundTasks {
     observer: StateObserver,
     generator: EpochGenerator,
     damaged: DamagedVersions,
+    diverged: DivergedMembers,
     scheduled: ScheduledBackups,
     scaling: ScaleDown,
     name_validator: NameValidator,
@@ -143,9 +145,12 @@ impl ClusterServices {
         let wake = ReconcilerWaker::default();
         handles.local.subscribe(Arc::new(wake.clone()));
         let damaged = DamagedVersions::default();
+        let rejected_shares = RejectedShares::default();
+        let diverged = DivergedMembers::default();
         let condition = NodeCondition::new(handles.clone(), unwrapper.clone(), warnings);
         let peer_client = PeerClient::new(handles.clone(), peers.clone(), roster.clone());
-        let reporter = MemberReporter::new(handles.clone(), peer_client.clone());
+        let reporter =
+            MemberReporter::new(handles.clone(), peer_client.clone(), rejected_shares.clone());
         let status_poller =
             StatusPoller::new(handles.clone(), peer_client.clone(), condition.clone());
         let leadership = Leadership::new(handles.clone(), status_poller.clone());
@@ -173,6 +178,7 @@ impl ClusterServices {
             roster.clone(),
             formats.clone(),
             damaged.clone(),
+            rejected_shares,
         );
         let kek = KekService::new(
             handles.clone(),
@@ -250,7 +256,7 @@ impl ClusterServices {
             name_validator.clone(),
         );
         let backups = BackupService::new(handles.clone(), peer_client.clone(), condition.clone());
-        let scheduled = ScheduledBackups::new(backups.clone());
+        let scheduled = ScheduledBackups::new(backups.clone(), diverged.clone());
         let overview = StatusService {
             follow_ups: FollowUps::new(handles.clone()),
             standbys: StandbyMonitor::new(handles.clone()),
@@ -275,6 +281,12 @@ impl ClusterServices {
         let purges =
             Arc::new(PurgeService { handles: handles.clone(), peer_client: peer_client.clone() });
         let peer_handler = PeerHandler {
+            rewrap_checker: RewrapChecker::new(
+                handles.clone(),
+                peer_client.clone(),
+                unwrapper.slot().clone(),
+                condition.warnings().clone(),
+            ),
             purges: purges.clone(),
             backup_recorder: backups.recorder.clone(),
             doctor: doctor.clone(),
@@ -335,6 +347,7 @@ impl ClusterServices {
                 observer,
                 generator,
                 damaged,
+                diverged,
                 scheduled,
                 scaling,
                 name_validator,
@@ -374,10 +387,18 @@ impl ClusterServices {
                 unwrapper.clone(),
                 rate_limiter.clone(),
                 self.background.damaged.clone(),
+                self.peer_handler.rewrap_checker.clone(),
             ),
             removal_lock: Arc::clone(&self.members.removal_lock),
             rotator: BulkRotator::new(handles.clone(), unwrapper.clone(), rate_limiter),
             wake: wake.clone(),
+            warnings: self.condition.warnings().clone(),
+        };
+        let divergence = DivergenceMonitor {
+            handles: handles.clone(),
+            peer_client: peer_client.clone(),
+            warnings: self.condition.warnings().clone(),
+            diverged: self.background.diverged.clone(),
         };
         let introducer = Introducer::new(
             handles.clone(),
@@ -395,6 +416,8 @@ impl ClusterServices {
         let mut tasks = vec![
             tokio::spawn(until_stopped(stop, reconciler.run())),
             tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
+            tokio::spawn(until_stopped(stop, self.condition.clone().warn_about_mismatches())),
+            tokio::spawn(until_stopped(stop, divergence.run())),
             tokio::spawn(until_stopped(stop, introducer.run())),
             tokio::spawn(until_stopped(stop, outages.run())),
             tokio::spawn(until_stopped(stop, self.purges.clone().run(options.old_data.clone()))),

@@ -18,7 +18,9 @@ mod pending;
 mod presence;
 mod rate_limit;
 mod reconciler;
+mod rejected_shares;
 mod rewrap;
+mod rewrap_check;
 mod steps;
 mod succession;
 mod verified_kits;
@@ -32,14 +34,17 @@ pub(crate) use outgoing::{OldEpoch, old_epochs, outgoing};
 pub use pending::PendingEpoch;
 pub(crate) use rate_limit::WrapRateLimiter;
 pub(crate) use reconciler::Reconciler;
+pub(crate) use rejected_shares::RejectedShares;
 pub(crate) use rewrap::Rewrapper;
+pub(crate) use rewrap_check::RewrapChecker;
 pub use verified_kits::KitSummary;
 pub(crate) use verified_kits::{check_kit, kit_summaries};
 
-use model::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
+use model::KekEpoch;
 use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
 use wrapping::Unwrapper;
 
+use self::generator::EpochProposal;
 use crate::handles::Handles;
 
 /// Handles operator requests to rotate the KEK.
@@ -75,15 +80,11 @@ impl KekService {
             return Err(Error::DryRun);
         }
         let observed = self.observer.gather().await?.ok_or(Error::NotLeader { leader: None })?;
-        let (epoch, escrow) = self.generator.generate(&observed).await?;
-        let done = if escrow.is_empty() {
-            self.handles.requests.commit(context, permit, ProposeEpoch(epoch)).await?
-        } else {
-            self.handles
-                .requests
-                .commit(context, permit, ProposeEscrowedEpoch { epoch, escrow })
-                .await?
-        };
-        Ok(done)
+        let requests = &self.handles.requests;
+        match self.generator.generate(&observed).await? {
+            EpochProposal::WithoutKits(change) => requests.commit(context, permit, change).await,
+            EpochProposal::Escrowed(change) => requests.commit(context, permit, change).await,
+            EpochProposal::TwiceEscrowed(change) => requests.commit(context, permit, change).await,
+        }
     }
 }

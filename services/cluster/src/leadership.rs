@@ -27,6 +27,8 @@ use crate::status::lag::is_caught_up;
 use crate::status::poller::{PollError, StatusPoller};
 
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Short, because a leader of last resort serves no request.
+const LAST_RESORT_INTERVAL: Duration = Duration::from_millis(20);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Transfers leadership to the most suitable voter.
@@ -136,6 +138,21 @@ impl Leadership {
         self.hand_over_to(node).await
     }
 
+    /// Keeps trying to hand over until this node no longer leads. For a leader that can only
+    /// replicate its log: an arbiter, or a node whose state has diverged.
+    async fn hand_over_at_once(&self) {
+        while self.is_leader() {
+            let mut candidates = self.candidates();
+            // Polling the voters of a lost site would take a whole timeout.
+            candidates.retain(|candidate| candidate.matched > 0);
+            // Even a voter with a failed HSM is a better leader, because it serves revocations.
+            if let Some(node) = self.choose(candidates, |_, status| status.is_some()).await {
+                self.hand_over_to(node).await;
+            }
+            tokio::time::sleep(LAST_RESORT_INTERVAL).await;
+        }
+    }
+
     pub(crate) async fn hand_over_to(&self, node: NodeId) -> Option<NodeId> {
         let name = self.handles.local.node_label(node).name;
         tracing::info!(to = node.0, name, "this node hands the leadership over");
@@ -172,7 +189,9 @@ impl Leadership {
         let statuses = self.status_poller.statuses_of(nodes).await;
         let rank = |&Candidate { node, matched, is_preferred }: &Candidate| {
             let is_fit = statuses.get(&node).is_some_and(|status| status.fit);
-            (is_fit, !self.clocks.is_skewed(node), is_preferred, matched, node)
+            let is_serving =
+                statuses.get(&node).is_some_and(|status| status.phase == Phase::Serving);
+            (is_fit, is_serving, !self.clocks.is_skewed(node), is_preferred, matched, node)
         };
         candidates
             .into_iter()
@@ -226,6 +245,7 @@ fn unfit_reason(
     Some(match (standing, status.phase, status.hsm_reason) {
         (Some(MembershipState::Cordoned), ..) => "it is cordoned: uncordon it first".into(),
         (_, Phase::Draining, _) => "it is shutting down".into(),
+        (_, Phase::Recovering, None) => "it is recovering: see `strongroom status`".into(),
         (.., Some(reason)) => format!("its HSM slot does not work: {reason}"),
         (.., None) => {
             "its disk is nearly full, or its slot lacks a KEK: see `strongroom status`".into()

@@ -10,6 +10,7 @@ mod backup;
 mod bootstrap;
 mod cluster;
 mod cluster_ca;
+mod divergence;
 mod doctor;
 mod exposures;
 mod formats;

@@ -9,6 +9,11 @@ telemetry::label! {
     DownloadOutcome in "outcome" { Whole = "whole", Broken = "broken" }
 }
 
+telemetry::label! {
+    /// What two tokens disagree about.
+    KekMismatch in "subject" { Rewrap = "rewrap", Share = "share" }
+}
+
 telemetry::metrics! {
     /// The number of additional node failures that the cluster can tolerate. Reported only by the
     /// leader.
@@ -35,6 +40,13 @@ telemetry::metrics! {
     ARBITER: Gauge = "strongroom_arbiter";
     /// How often this arbiter had to lead until another voter had caught up.
     ARBITER_TERMS: Counter = "strongroom_arbiter_terms_total";
+    /// 1 if this node's state differs from another member's at the same log index.
+    STATE_DIFFERS: Gauge = "strongroom_state_differs";
+    /// 1 if this node's state differs from that of a majority of the voters, so it must be repaired.
+    STATE_DIVERGED: Gauge = "strongroom_state_diverged";
+    /// When this node's state last matched that of a majority of the voters, in Unix time; 0 if it
+    /// has not since startup.
+    STATE_COMPARED: Gauge = "strongroom_state_compared_timestamp_seconds";
 
     /// The active epoch of the KEK.
     KEK_EPOCH: Gauge = "strongroom_kek_epoch";
@@ -44,6 +56,9 @@ telemetry::metrics! {
     KEK_WRAPS: Gauge = "strongroom_kek_wraps";
     /// Key versions that this node rewrapped under a newer KEK while it was the leader.
     KEK_REWRAPPED: Counter = "strongroom_kek_rewrapped_total";
+    /// How often this node's token disagreed with another: about rewrapped keys (`rewrap`), or about
+    /// its copy of a new KEK (`share`).
+    KEK_MISMATCHES: StaticVec<KekMismatch, Counter> = "strongroom_kek_mismatches_total";
     /// Key versions that are still wrapped under an older KEK.
     KEK_OUTGOING_VERSIONS: Gauge = "strongroom_kek_outgoing_versions";
     /// Key versions under an older KEK that this node failed to unwrap while it was the leader.

@@ -42,6 +42,9 @@ pub struct EscrowedKek {
     pub kek: KekId,
     pub share: Vec<u8>,
     pub canary: Vec<u8>,
+    /// The second copy, which KEKs have from state format 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_share: Option<Vec<u8>>,
 }
 
 impl RecoveryKits {
@@ -126,12 +129,20 @@ fn escrow_of(
 ) -> Result<Vec<EscrowedKek>, Error> {
     let mut escrowed = Vec::new();
     for KekEpoch { epoch, state, kek, canary, .. } in epochs {
-        if let Some(share) = view::escrow(records, *epoch)?.remove(&kit) {
+        let mut copies = view::escrow_copies(records, *epoch, kit)?.into_iter();
+        if let Some(share) = copies.next() {
             let epoch = *epoch;
             let state = *state;
             let kek = *kek;
             let canary = canary.clone();
-            escrowed.push(EscrowedKek { epoch, state, kek, share, canary });
+            escrowed.push(EscrowedKek {
+                epoch,
+                state,
+                kek,
+                share,
+                canary,
+                second_share: copies.next(),
+            });
         }
     }
     Ok(escrowed)

@@ -3,6 +3,7 @@
 
 mod backups;
 mod cluster_ca;
+mod divergence;
 mod doctor;
 mod drain;
 mod enrolment;
@@ -22,6 +23,7 @@ mod operators;
 mod peer_service;
 mod removal;
 mod sites;
+mod wrong_results;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -317,12 +319,17 @@ impl TestCluster {
                     if cluster.format >= model::LIFECYCLE_FORMAT {
                         view::key(view, &Namespace::system(), "lineage").unwrap()?;
                     }
+                    let is_removed = |node: &NodeId| {
+                        view::member(view, *node)
+                            .unwrap()
+                            .is_none_or(|member| member.standing == MembershipState::Removed)
+                    };
                     Some(view::epochs(view).unwrap().iter().all(|epoch| {
                         if epoch.epoch == cluster.active_epoch {
                             epoch.acknowledged.len() == voters
                         } else {
                             matches!(epoch.state, EpochState::Retired | EpochState::Abandoned)
-                                && epoch.acknowledged.is_subset(&epoch.forgotten)
+                                && epoch.acknowledged.difference(&epoch.forgotten).all(is_removed)
                         }
                     }))
                 });

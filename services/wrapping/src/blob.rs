@@ -2,18 +2,19 @@
 //! attributes.
 
 use crypto::key::PublicKey;
-use crypto::wrapped::{KekRef, ParsedBlob as Parsed, WrapContext, WrapSuite};
+use crypto::wrapped::{KekRef, ParsedBlob, WrapContext, WrapSuite};
 use crypto::{CryptographicFailure, GcmCiphertext, SecretBytes};
-use hsm::Slot;
+use hsm::{Slot, WrappedKey};
 use model::{KekEpoch, Key, KeyTraits, WrappedMaterial};
 use model_types::{Algorithm, Epoch, KeyId, Lineage, Purpose, Version};
 use pipeline::Error;
+use serde::{Deserialize, Serialize};
 
 use crate::{hsm_error, internal};
 
 /// The key attributes that are authenticated with wrapped material, so that it cannot be moved to
 /// another key or version.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct KeyBinding {
     pub lineage: Lineage,
     pub key: KeyId,
@@ -54,23 +55,28 @@ impl KeyBinding {
 }
 
 /// The key-specific parts of a wrapped key's AAD: its attributes and its public key, if any.
-struct AadParts<'a> {
+pub(crate) struct AadParts<'a> {
     fields: WrapContext,
     public: &'a [u8],
 }
 
 impl<'a> AadParts<'a> {
-    fn parse(binding: &KeyBinding, blob: &'a [u8]) -> Result<(Self, Parsed), CryptographicFailure> {
+    pub(crate) fn parse(
+        binding: &KeyBinding,
+        blob: &'a [u8],
+    ) -> Result<(Self, WrappedKey), CryptographicFailure> {
         let (wrapped, length, public) = crypto::wrapped::split(blob)?;
-        let fields = binding.aad_fields(length);
-        Ok((Self { fields, public }, crypto::wrapped::parse(wrapped, &fields)?))
+        let parts = Self { fields: binding.aad_fields(length), public };
+        let ParsedBlob { suite, kek, sealed } = crypto::wrapped::parse(wrapped, &parts.fields)?;
+        let aad = parts.aad(suite, kek);
+        Ok((parts, WrappedKey { kek: hsm::KekId(kek.id), sealed, aad }))
     }
 
-    fn aad(&self, suite: WrapSuite, kek: KekRef) -> Vec<u8> {
+    pub(crate) fn aad(&self, suite: WrapSuite, kek: KekRef) -> Vec<u8> {
         [&crypto::wrapped::aad(suite, kek, &self.fields), self.public].concat()
     }
 
-    fn assemble(
+    pub(crate) fn assemble(
         &self,
         suite: WrapSuite,
         kek: KekRef,
@@ -123,35 +129,6 @@ pub(crate) async fn wrap_with(
     aad_parts.assemble(suite, kek, &sealed.map_err(hsm_error)?)
 }
 
-/// Rewraps keys from one KEK to another in the HSM. An entry is `None` if that wrapped key is
-/// corrupt; an HSM failure fails the whole call.
-pub async fn rewrap(
-    slot: &Slot,
-    (from, to): (KekRef, KekRef),
-    keys: &[(KeyBinding, WrappedMaterial)],
-) -> Result<Vec<Option<WrappedMaterial>>, Error> {
-    let suite = slot.suite();
-    let mut valid = Vec::with_capacity(keys.len());
-    let mut blobs = Vec::new();
-    for (binding, wrapped) in keys {
-        let decoded =
-            AadParts::parse(binding, &wrapped.blob).ok().filter(|(_, it)| it.kek.id == from.id);
-        valid.push(decoded.map(|(aad_parts, parsed)| {
-            let aad = aad_parts.aad(parsed.suite, parsed.kek);
-            let aad_after = aad_parts.aad(suite, to);
-            blobs.push(hsm::RewrapRequest { aad, new_aad: aad_after, sealed: parsed.sealed });
-            aad_parts
-        }));
-    }
-    let rewrapped = slot.rewrap(hsm::KekId(from.id), hsm::KekId(to.id), blobs).await;
-    let mut rewrapped = rewrapped.map_err(hsm_error)?.into_iter();
-    let assembled = |aad_parts: Option<AadParts<'_>>| {
-        let aad_parts = aad_parts?;
-        Some(aad_parts.assemble(suite, to, &rewrapped.next().flatten()?))
-    };
-    valid.into_iter().map(assembled).map(Option::transpose).collect()
-}
-
 /// Reads the plaintext public key that is appended to a wrapped private key, without using the HSM.
 /// The result is not checked for tampering; that happens only when the private key is unwrapped.
 pub fn public_key(algorithm: Algorithm, wrapped: &WrappedMaterial) -> Result<PublicKey, Error> {
@@ -170,9 +147,9 @@ pub async fn unwrap(
     binding: &KeyBinding,
     wrapped: &WrappedMaterial,
 ) -> Result<SecretBytes, Error> {
-    let (aad_parts, Parsed { suite, kek, sealed }) =
+    let (_, WrappedKey { kek, sealed, aad }) =
         AadParts::parse(binding, &wrapped.blob).map_err(damaged)?;
-    slot.unwrap(hsm::KekId(kek.id), sealed, aad_parts.aad(suite, kek)).await.map_err(hsm_error)
+    slot.unwrap(kek, sealed, aad).await.map_err(hsm_error)
 }
 
 fn damaged(_: CryptographicFailure) -> Error {

@@ -6,12 +6,14 @@
 
 mod blob;
 mod generator;
+mod rewrap;
 mod unwrapper;
 
 use hsm::HsmError;
 use pipeline::Error;
 
-pub use blob::{KeyBinding, kek, public_key, rewrap, unwrap, wrap};
+pub use blob::{KeyBinding, kek, public_key, unwrap, wrap};
+pub use rewrap::{RewrappedKey, confirm_rewrap, rewrap};
 pub use unwrapper::Unwrapper;
 
 /// Converts a cryptographic failure that is not the caller's fault into an internal error.
@@ -38,6 +40,7 @@ pub fn hsm_error(error: HsmError) -> Error {
         | HsmError::Busy
         | HsmError::Deadline(_)
         | HsmError::Device(_)
+        | HsmError::Mismatch(_)
         | HsmError::Closed => {
             tracing::warn!(%error, "an HSM operation failed");
             Error::HsmUnavailable

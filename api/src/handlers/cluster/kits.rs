@@ -61,8 +61,9 @@ fn statement_response(kit: KitStatement) -> wire::RecoveryKit {
 }
 
 fn escrow(escrowed: EscrowedKek) -> wire::Escrow {
-    let EscrowedKek { epoch, state, kek, share, canary } = escrowed;
+    let EscrowedKek { epoch, state, kek, share, canary, second_share } = escrowed;
     wire::Escrow {
+        second_share: second_share.map(Into::into),
         epoch: epoch.0,
         state: render::kek_state(state),
         kek_id: kek.to_string(),

@@ -44,6 +44,10 @@ pub struct Escrow {
     pub kek_id: String,
     /// The wrapped KEK. Only the recovery kit's private key can unwrap it.
     pub share: Bytes64,
+    /// The same KEK, wrapped a second time in case the HSM got the first copy wrong. Absent for a
+    /// KEK that was generated before state format 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_share: Option<Bytes64>,
     /// A known value encrypted under the KEK. Decrypting it proves that the KEK unwrapped from the
     /// `share` field is the right one.
     pub canary: Bytes64,

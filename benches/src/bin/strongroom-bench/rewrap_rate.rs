@@ -15,7 +15,7 @@ use benches::token::{BenchToken, WrappedBlob, open, put_kek, run_phase, run_rate
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use chaos_tests::joining_node::NodeFiles;
 use crypto::{GcmCiphertext, SecretBytes};
-use hsm::{KekId, RewrapRequest};
+use hsm::{KekId, RewrapRequest, WrappedKey};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use wire::{CreateKey, KekState, Patch, SettingsPatch};
@@ -169,7 +169,8 @@ async fn embedded_rate(
 ) -> f64 {
     let slot = token.slot(WORKERS).await;
     let sealed = GcmCiphertext::from_bytes(32, &sealed).expect("a blob");
-    let blobs = vec![RewrapRequest { sealed, aad: aad.clone(), new_aad: aad }; KEYS_PER_CALL];
+    let wrapped = WrappedKey { kek: OLD_KEK, sealed, aad: aad.clone() };
+    let blobs = vec![RewrapRequest { wrapped, new_aad: aad }; KEYS_PER_CALL];
     let calls = keys.div_ceil(KEYS_PER_CALL);
     let started_at = Instant::now();
     let next = Arc::new(AtomicUsize::new(0));
@@ -180,7 +181,7 @@ async fn embedded_rate(
         let next = Arc::clone(&next);
         tasks.spawn(async move {
             while next.fetch_add(1, Ordering::Relaxed) < calls {
-                slot.rewrap(OLD_KEK, NEW_KEK, blobs.clone()).await.expect("the token works");
+                slot.rewrap(NEW_KEK, blobs.clone()).await.expect("the token works");
             }
         });
     }

@@ -1,4 +1,4 @@
-//! Tests rejoining a node after its HSM was replaced or its data volume was lost.
+//! Tests rejoining a node after its HSM was replaced, its data volume was lost or its state diverged.
 
 use std::fs;
 use std::path::Path;
@@ -9,10 +9,12 @@ use chaos_tests::joining_node::{health, join_command, output_text, run};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::{Instant, sleep};
-use wire::{HsmState, NodeId};
+use wire::{CreateKey, Decrypt, Encrypt, HsmState, NodeId};
 
 use crate::e2e::operations::join::{await_healthy, join_token};
-use crate::e2e::support::{check_history, clients, count_lost, figure, size, until, until_status};
+use crate::e2e::support::{
+    check_history, clients, count_lost, figure, metric, size, until, until_status,
+};
 
 /// Replaces the leader's HSM with an empty one. After `join --replace` the node is a member again
 /// under the same name, and every key still decrypts.
@@ -168,4 +170,62 @@ async fn await_phase(cluster: &DevCluster, node: usize, phase: &str) {
 
 fn empty(data_dir: &Path) {
     fs::remove_dir_all(data_dir).expect("the file exists");
+}
+
+/// Follows the manual's procedure for a node whose state differs from the others'.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_diverged_node_is_named_and_repaired() {
+    let mut cluster = DevCluster::start(&ClusterOptions::three_nodes()).await;
+    let client = cluster.client();
+    client.create_key(&CreateKey { name: "k".into(), ..CreateKey::default() }).await.unwrap();
+    let item = Encrypt { plaintext: b"plain".to_vec().into(), ..Encrypt::default() };
+    let ciphertext = client.encrypt("k", &item).await.unwrap().ciphertext;
+    let node = (cluster.leader().await + 1) % 3;
+    let old = cluster.nodes[node].id;
+    let data_dir = cluster.nodes[node].data_dir.clone();
+    cluster.kill(node);
+    cluster.await_exit(node).await;
+    change_state(&data_dir);
+    cluster.respawn(node).await;
+
+    let is_named = |status: &wire::ClusterStatus| {
+        let named = status.nodes.iter().filter(|seen| seen.warnings.concat().contains("--replace"));
+        named.map(|seen| seen.id).eq([old])
+    };
+    until_status(&cluster, "the node is named", Duration::from_mins(1), is_named).await;
+    assert_eq!(metric(&cluster, node, "strongroom_state_diverged").await, Some(1));
+    assert_eq!(cluster.status().await.survives.nodes, 0);
+    let doctor = cluster.run_cli(&["doctor"]).await;
+    let finding = format!("Node {} reports that its state differs", cluster.nodes[node].name);
+    let printed = output_text(&doctor).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(!doctor.status.success() && printed.contains(&finding), "{printed}");
+    let decrypt = Decrypt { ciphertext, ..Decrypt::default() };
+    cluster.direct(node).decrypt("k", &decrypt).await.expect("the node forwards requests");
+    assert!(!health(&cluster.nodes[node].config).await.status.success());
+
+    let token = admitting_token(&cluster, 1).await;
+    let joined = replace(&cluster, node, &token, &["--replace"]).await;
+    assert!(joined.status.success(), "{}", output_text(&joined));
+    cluster.nodes[node].id = String::from_utf8_lossy(&joined.stdout).trim().parse().unwrap();
+    await_healthy(&cluster).await;
+    assert!(data_dir.join(format!("replica.before-node-{old}/DIVERGED")).exists());
+    cluster.make_leader(node).await;
+    let decrypted = cluster.direct(node).decrypt("k", &decrypt).await.unwrap();
+    decrypted.plaintext.expose(|bytes| assert_eq!(bytes, b"plain"));
+    let doctor = output_text(&cluster.run_cli(&["doctor"]).await);
+    assert!(!doctor.contains("state differs"), "{doctor}");
+}
+
+/// Adds a record to the state of one stopped node.
+fn change_state(data_dir: &Path) {
+    let file: serde_json::Value =
+        serde_json::from_slice(&fs::read(data_dir.join("node.json")).unwrap()).unwrap();
+    let id = |field: &str| hex::decode(file[field].as_str().unwrap()).unwrap().try_into().unwrap();
+    let config = raft_store::Config::new(
+        data_dir.join("replica"),
+        model_types::NodeId(file["node_id"].as_u64().unwrap()),
+        model_types::ClusterId(id("cluster_id")),
+        model_types::Lineage(id("lineage_id")),
+    );
+    raft_store::testing::put_record(&config, vec![0xff], vec![1]);
 }

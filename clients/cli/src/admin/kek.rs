@@ -31,7 +31,7 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
                     bar.finish_and_clear();
                     return end.map_err(CliError::local);
                 }
-                cluster.describe_pending_kek()
+                blocked_rewrap(&cluster).or_else(|| cluster.describe_pending_kek())
             }
             // Keep polling after connection, protocol and 5xx errors, because they occur briefly
             // during a leader change.
@@ -65,11 +65,19 @@ fn epochs_before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &O
     cluster.kek.outgoing.iter().filter(move |entry| entry.epoch < epoch)
 }
 
+/// Returns the leader's reason if it has stopped rewrapping after a mismatch.
+fn blocked_rewrap(cluster: &ClusterStatus) -> Option<String> {
+    cluster.nodes.iter().find_map(|node| {
+        let cause = node.warnings.iter().find_map(|line| line.strip_prefix("`kek.rewrap`: "))?;
+        Some(format!("{} reports that {cause}", node.name))
+    })
+}
+
 fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
     if cluster.kek.epoch < epoch {
         cluster.describe_pending_kek().unwrap_or_else(|| "distributing the epoch".to_owned())
     } else if epochs_before(cluster, epoch).any(|entry| entry.versions > entry.damaged) {
-        "re-wrapping".to_owned()
+        blocked_rewrap(cluster).unwrap_or_else(|| "re-wrapping".to_owned())
     } else {
         "re-wrapped, destroying the old epoch".to_owned()
     }

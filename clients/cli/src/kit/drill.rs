@@ -11,7 +11,7 @@ use serde::Serialize;
 use wire::KekState;
 
 use super::shares::{combine, hex_id};
-use crate::display::output::facts;
+use crate::display::output::{facts, notice};
 use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
@@ -70,9 +70,19 @@ impl Drill {
         for escrow in &registered.escrow {
             let mut kek = [0; 16];
             hex::decode_to_slice(&escrow.kek_id, &mut kek).map_err(CliError::local)?;
-            kit.check(&escrow.share.0, &kek, &escrow.canary.0).map_err(|error| {
-                CliError::local(format_args!("epoch {}: {error}", escrow.epoch))
-            })?;
+            let epoch = escrow.epoch;
+            let copies = std::iter::once(&escrow.share).chain(&escrow.second_share);
+            let copies: Vec<_> = copies.map(|copy| copy.0.clone()).collect();
+            let count = copies.len();
+            let intact = kit
+                .intact_copies(copies, &kek, &escrow.canary.0)
+                .map_err(|error| CliError::local(format_args!("epoch {epoch}: {error}")))?;
+            if intact.len() < count {
+                notice(format!(
+                    "warning: an HSM got one of the two copies of epoch {epoch} wrong. The other \
+                     works. Run `strongroom cluster rotate-kek` to have two again"
+                ));
+            }
         }
         let epochs = registered.escrow.iter().map(|escrow| escrow.epoch).collect();
         Ok(DrillReport { kit: id, name: registered.name, epochs })

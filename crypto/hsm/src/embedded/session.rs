@@ -54,6 +54,16 @@ impl Session for EmbeddedSession {
         memory_kek::generate_kek(kek, &self.random(32)?, recipients)
     }
 
+    fn check_share(
+        &mut self,
+        name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault> {
+        MemoryKek::new(&self.node(name)?.unwrap_share(share)?)?.check(kek, canary)
+    }
+
     fn import_kek(
         &mut self,
         name: &str,

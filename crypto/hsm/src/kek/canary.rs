@@ -27,7 +27,8 @@ pub(crate) fn verify_kek(
         session.unwrap(kek, &fresh, &aad)
     };
     match opened {
-        Ok(opened) => Ok(matches_plaintext(&opened)),
+        Ok(opened) if matches_plaintext(&opened) => Ok(true),
+        Ok(_) => Err(Fault::Mismatch("it decrypted the KEK's canary to wrong bytes")),
         Err(Fault::DecryptFailed(_)) => Ok(false),
         Err(other) => Err(other),
     }

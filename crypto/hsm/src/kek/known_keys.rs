@@ -2,6 +2,7 @@
 //! ciphertext. After a failed call, testing these keys shows whether the HSM itself is failing, or
 //! whether a wrapped key is corrupt or a KEK is missing.
 
+use std::collections::HashMap;
 use std::sync::Mutex;
 
 use crate::contract::Session;
@@ -13,14 +14,16 @@ use crate::lock::lock;
 
 #[derive(Default)]
 pub(crate) struct KnownKeys {
-    node: Mutex<Option<String>>,
-    /// The test ciphertext of each KEK, in insertion order. The health check uses the last one.
-    canaries: Mutex<Vec<(KekId, Vec<u8>)>>,
+    /// The name under which the node's keys are stored, and its public enrolment key.
+    node: Mutex<Option<(String, Vec<u8>)>>,
+    canaries: Mutex<HashMap<KekId, Vec<u8>>>,
+    /// The KEK that the health check tests.
+    monitored: Mutex<Option<KekId>>,
 }
 
 impl KnownKeys {
-    pub(crate) fn set_node(&self, name: String) {
-        *lock(&self.node) = Some(name);
+    pub(crate) fn set_node(&self, name: String, enrolment_key: Vec<u8>) {
+        *lock(&self.node) = Some((name, enrolment_key));
     }
 
     /// Stops the health check from looking for the node's keys.
@@ -30,21 +33,32 @@ impl KnownKeys {
 
     /// Returns the name under which the node's keys are stored in the token.
     pub(crate) fn node(&self) -> Result<String, HsmError> {
-        lock(&self.node).clone().ok_or(HsmError::NoIdentity)
+        lock(&self.node).as_ref().map(|(name, _)| name.clone()).ok_or(HsmError::NoIdentity)
     }
 
-    pub(crate) fn set_canary(&self, kek: KekId, canary: Vec<u8>) {
-        let mut canaries = lock(&self.canaries);
-        canaries.retain(|(known, _)| *known != kek);
-        canaries.push((kek, canary));
+    pub(crate) fn enrolment_key(&self) -> Result<Vec<u8>, HsmError> {
+        lock(&self.node).as_ref().map(|(_, key)| key.clone()).ok_or(HsmError::NoIdentity)
+    }
+
+    pub(crate) fn add_canary(&self, kek: KekId, canary: Vec<u8>) {
+        lock(&self.canaries).insert(kek, canary);
     }
 
     pub(crate) fn remove_canary(&self, kek: KekId) {
-        lock(&self.canaries).retain(|(known, _)| *known != kek);
+        lock(&self.monitored).take_if(|monitored| *monitored == kek);
+        lock(&self.canaries).remove(&kek);
     }
 
-    pub(crate) fn last_canary(&self) -> Option<(KekId, Vec<u8>)> {
-        lock(&self.canaries).last().cloned()
+    pub(crate) fn canary(&self, kek: KekId) -> Option<Vec<u8>> {
+        lock(&self.canaries).get(&kek).cloned()
+    }
+
+    pub(crate) fn monitor(&self, kek: KekId) {
+        *lock(&self.monitored) = Some(kek);
+    }
+
+    pub(crate) fn monitored(&self) -> Option<KekId> {
+        *lock(&self.monitored)
     }
 
     /// Tests the device to determine whether an ambiguous fault means a corrupt wrapped key, a
@@ -70,12 +84,8 @@ impl KnownKeys {
             | Fault::SessionLimit(_)
             | Fault::Login(_)
             | Fault::Device(_)
+            | Fault::Mismatch(_)
             | Fault::Permanent(_)) => unambiguous,
         }
-    }
-
-    fn canary(&self, kek: KekId) -> Option<Vec<u8>> {
-        let canaries = lock(&self.canaries);
-        canaries.iter().find(|(known, _)| *known == kek).map(|(_, canary)| canary.clone())
     }
 }

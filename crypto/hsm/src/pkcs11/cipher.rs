@@ -17,6 +17,7 @@ use cryptoki::types::Ulong;
 use zeroize::Zeroizing;
 
 use super::profile::IvSource;
+use super::random;
 
 const IV_LEN: usize = 12;
 const APPENDED_IV_LEN: usize = 16;
@@ -41,7 +42,7 @@ pub(super) fn seal(
         IvSource::Repeated => return Err(unexpected()),
     };
     if iv_source == IvSource::Host {
-        raw.generate_random_slice(&mut iv)?;
+        random::fill(raw, &mut iv)?;
     }
     let given = iv.clone();
     let mut ciphertext = if iv_source == IvSource::Omitted {
@@ -86,7 +87,7 @@ fn seal_message(
     aad: &[u8],
 ) -> Result<GcmCiphertext, Error> {
     let mut iv = vec![0; IV_LEN];
-    raw.generate_random_slice(&mut iv)?;
+    random::fill(raw, &mut iv)?;
     let given = iv.clone();
     let mut tag = [0; TAG_LEN];
     let parameters =

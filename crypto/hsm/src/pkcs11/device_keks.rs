@@ -9,16 +9,15 @@ use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, ObjectClass, ObjectHandle};
 
-use super::cipher;
 use super::faults::{classify, classify_decrypt_error, is_stale};
 use super::messages::describe;
-use super::objects::TokenObjects;
+use super::objects::{TokenObjects, destroy_own};
 use super::profile::{IvSource, KekLocation};
-use super::shares;
 use super::templates::diagnosis::name_attribute;
 use super::templates::kek as template;
 use super::templates::object::{self, ObjectLifetime};
 use super::templates::optional;
+use super::{cipher, random, shares};
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::kek::canary;
@@ -39,15 +38,16 @@ pub(super) fn generate_kek(
 ) -> Result<GeneratedKek, Fault> {
     let raw = objects.raw();
     check_can_encrypt(iv_source)?;
+    random::check_generator(raw)?;
     let template = template::generated(kek, &objects.profile());
     let generate =
         |[template]: [Vec<Attribute>; 1]| raw.generate_key(&Mechanism::AesKeyGen, &template);
-    let key = optional::create([&template], generate, |key| drop(raw.destroy_object(key)))?;
+    let key = optional::create([&template], generate, |key| drop(destroy_own(raw, key, kek)))?;
     let created = wrap_for_recipients(objects, iv_source, kek, key, recipients);
     // The generated KEK is extractable, so it must not stay in the HSM. If destroying it fails,
     // report the session as broken. The worker then closes the session, which also destroys the
     // KEK.
-    match raw.destroy_object(key) {
+    match destroy_own(raw, key, kek) {
         Ok(()) => created,
         Err(error) => Err(Fault::Session(describe(&error))),
     }
@@ -76,6 +76,20 @@ pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandl
     objects.find_all(&object::search(ObjectClass::SECRET_KEY, kek.0.to_vec()))
 }
 
+/// Unwraps a KEK into a session object, verifies it, and destroys it again.
+pub(super) fn check_share(
+    objects: &TokenObjects,
+    node: &str,
+    kek: KekId,
+    share: &[u8],
+    canary: &[u8],
+) -> Result<(), Fault> {
+    let trial = unwrap_share(objects, node, kek, share, ObjectLifetime::Session)?;
+    let checked = check_canary(objects, trial, kek, canary);
+    destroy_own(objects.raw(), trial, kek).map_err(|error| classify(&error))?;
+    checked
+}
+
 impl DeviceKeks {
     pub(super) fn import(
         &mut self,
@@ -91,19 +105,22 @@ impl DeviceKeks {
                 .into_iter()
                 .try_for_each(|existing| check_canary(objects, existing, kek, canary));
         }
-        // Import and verify the KEK as a session object first, so that a wrong KEK is never stored
-        // permanently.
-        let trial = unwrap_share(objects, node, kek, share, ObjectLifetime::Session)?;
-        let checked = check_canary(objects, trial, kek, canary);
-        objects.raw().destroy_object(trial).map_err(|error| classify(&error))?;
-        checked?;
-        unwrap_share(objects, node, kek, share, ObjectLifetime::Token)?;
+        // Verify the share first, so that not even a crash leaves a KEK from a wrong share behind.
+        check_share(objects, node, kek, share, canary)?;
+        let stored = unwrap_share(objects, node, kek, share, ObjectLifetime::Token)?;
+        match check_canary(objects, stored, kek, canary) {
+            Err(Fault::Permanent(HsmError::BadShare(_))) => {
+                destroy_own(objects.raw(), stored, kek).map_err(|error| classify(&error))?;
+                return Err(Fault::Mismatch("a KEK that it had just stored was wrong"));
+            }
+            checked => checked?,
+        }
         self.handle(objects, kek).map(drop)
     }
 
     pub(super) fn destroy(&mut self, objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
         self.handles.remove(&kek);
-        find(objects, kek)?.into_iter().try_for_each(|key| objects.destroy(key))
+        find(objects, kek)?.into_iter().try_for_each(|key| objects.destroy_kek(key, kek))
     }
 
     pub(super) fn wrap(

@@ -14,6 +14,7 @@ use cryptoki::session::Session as Raw;
 use cryptoki::slot::Slot;
 
 use super::faults::{ATTEMPTS, is_outage, retry_ambiguous, unusable};
+use super::objects::destroy_temporary;
 use super::profile::{DeviceProfile, Enforcement, IvSource, KekLocation};
 use super::templates::{kek, optional};
 use super::{cipher, messages, stored_keks};
@@ -190,7 +191,7 @@ fn test_ivs(
             .any(|attribute| attribute.attribute_type() == AttributeType::AllowedMechanisms);
         raw.generate_key(&Mechanism::AesKeyGen, &template).map(|key| (key, is_limited))
     };
-    let destroy = |(key, _)| drop(raw.destroy_object(key));
+    let destroy = |(key, _)| drop(destroy_temporary(raw, key));
     let (key, is_limited) =
         match optional::create_with_fallback([&kek::trial(true)], generate, destroy)
             .map_err(Fault::from)
@@ -224,7 +225,7 @@ fn test_ivs(
         (true, Ok(_)) => Enforcement::Ignored,
         (true, Err(_)) => Enforcement::Enforced,
     };
-    let _ = raw.destroy_object(key);
+    let _ = destroy_temporary(raw, key);
     Ok(match tested {
         Ok((true, true)) => GcmTestResult::Works(enforcement),
         Ok((true, false)) => GcmTestResult::RepeatsIv(enforcement),

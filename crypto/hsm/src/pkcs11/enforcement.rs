@@ -14,6 +14,7 @@ use cryptoki::session::Session as Raw;
 
 use super::cipher::oaep;
 use super::faults::{classify, is_attribute_error, retry_ambiguous};
+use super::objects::destroy_temporary;
 use super::profile::{DeviceProfile, Enforcement, KekLocation, UnwrapAttributes};
 use super::shares::wrap_to;
 use super::templates::object::ObjectLifetime;
@@ -52,12 +53,12 @@ fn check_unwrapping(
     let key = raw.generate_key(&Mechanism::AesKeyGen, &attack::throwaway()).map_err(fault)?;
     let (ciphertext, unwrapped) = {
         let result = find_unwrap_parameters(raw, profile, enrolment_spki, private, key);
-        raw.destroy_object(key).map_err(fault)?;
+        destroy_temporary(raw, key).map_err(fault)?;
         result?
     };
     let rewrapped = wrap_to(raw, profile.oaep, enrolment_spki, unwrapped);
     let protected = check_protected(raw, unwrapped);
-    raw.destroy_object(unwrapped).map_err(fault)?;
+    destroy_temporary(raw, unwrapped).map_err(fault)?;
     protected?;
     if rewrapped.is_ok() {
         profile.add_weakness(
@@ -74,7 +75,7 @@ fn check_unwrapping(
     if let Ok(leaked) =
         retry_ambiguous(|| raw.unwrap_key(&oaep, private, &ciphertext, &attack::readable()))
     {
-        let _ = raw.destroy_object(leaked);
+        let _ = destroy_temporary(raw, leaked);
         profile.unwrap_template = Enforcement::Ignored;
         let reason = "its enrolment key unwraps to readable keys: no CKA_UNWRAP_TEMPLATE";
         profile.add_weakness(TokenWeakness::UnenforcedTemplates, reason)?;
@@ -110,7 +111,7 @@ fn check_exporting(
     let fault = |error: Error| classify(&error);
     let key = raw.generate_key(&Mechanism::AesKeyGen, &attack::throwaway()).map_err(fault)?;
     let ciphertext = wrap_to(raw, profile.oaep, enrolment_spki, key);
-    raw.destroy_object(key).map_err(fault)?;
+    destroy_temporary(raw, key).map_err(fault)?;
     let template = attack::exportable();
     let ciphertext = ciphertext?;
     let unwrap = || raw.unwrap_key(&oaep(profile.oaep), private, &ciphertext, &template);
@@ -120,7 +121,7 @@ fn check_exporting(
     // Some devices create the key but override the requested attributes, so read them back.
     let extractable = retry_ambiguous(|| raw.get_attributes(leaked, &[AttributeType::Extractable]));
     let leaks = extractable.is_ok_and(|result| result == [Attribute::Extractable(true)]);
-    raw.destroy_object(leaked).map_err(fault)?;
+    destroy_temporary(raw, leaked).map_err(fault)?;
     if leaks {
         profile.unwrap_template = Enforcement::Ignored;
         let reason =
@@ -203,7 +204,7 @@ fn strictest_unwrap(
     }
     // The failures may have been transient. `CKA_MODIFIABLE` is omitted only if it fails again,
     // between two calls that work without it.
-    raw.destroy_object(key)?;
+    destroy_temporary(raw, key)?;
     attempt(UnwrapAttributes { modifiable: true, ..attributes }).or_else(|_| attempt(attributes))
 }
 

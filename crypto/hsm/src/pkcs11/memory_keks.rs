@@ -35,18 +35,36 @@ pub(super) fn import(
     if let Some(existing) = read(objects, kek)? {
         return existing.check(kek, canary);
     }
-    let decrypted = MemoryKek::new(&unseal(objects, node, share)?)?;
-    decrypted.check(kek, canary)?;
+    let decrypted = open_share(objects, node, kek, share, canary)?;
     let store = || {
         let sealed = template::sealed(kek, node, share.to_vec());
         let works = |[template]: [Vec<Attribute>; 1]| {
             objects.raw().create_object(&template).map(|object| objects.destroy(object)).is_ok()
         };
         let created = objects.raw().create_object(&sealed);
-        created.map_err(|error| name_attribute(classify(&error), [&sealed], works))?;
+        let created =
+            created.map_err(|error| name_attribute(classify(&error), [&sealed], works))?;
+        let stored = objects.raw().get_attributes(created, &[AttributeType::Value]);
+        if stored.map_err(|error| classify(&error))? != [Attribute::Value(share.to_vec())] {
+            objects.destroy_kek(created, kek)?;
+            return Err(Fault::Mismatch("a KEK that it had just stored was wrong"));
+        }
         Ok(decrypted)
     };
     objects.shared().memory_keks().load(kek, store).map(drop)
+}
+
+/// Decrypts a wrapped KEK, and verifies it with its canary.
+pub(super) fn open_share(
+    objects: &TokenObjects,
+    node: &str,
+    kek: KekId,
+    share: &[u8],
+    canary: &[u8],
+) -> Result<MemoryKek, Fault> {
+    let decrypted = MemoryKek::new(&unseal(objects, node, share)?)?;
+    decrypted.check(kek, canary)?;
+    Ok(decrypted)
 }
 
 /// Returns the cached KEK, loading it from the device if necessary.
@@ -97,7 +115,8 @@ pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandl
 }
 
 pub(super) fn destroy(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
-    let destroy = || find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object));
+    let destroy =
+        || find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy_kek(object, kek));
     objects.shared().memory_keks().destroy(kek, destroy)
 }
 
@@ -106,6 +125,9 @@ fn read(objects: &TokenObjects, kek: KekId) -> Result<Option<MemoryKek>, Fault> 
     for object in find(objects, kek)? {
         match open(objects, object) {
             Ok(decrypted) => return Ok(Some(decrypted)),
+            Err(Fault::Permanent(HsmError::BadShare(_))) if open(objects, object).is_ok() => {
+                return Err(Fault::Mismatch("it rejected a KEK that it then accepted"));
+            }
             Err(Fault::Permanent(HsmError::BadShare(why))) => {
                 tracing::debug!(%kek, why, "a share in the token is not for this node");
             }
@@ -127,7 +149,12 @@ fn open(objects: &TokenObjects, object: ObjectHandle) -> Result<MemoryKek, Fault
             share = bytes;
         }
     }
-    Ok(MemoryKek::new(&unseal(objects, &unwrapping_node(objects, owner)?, &share)?)?)
+    let node = unwrapping_node(objects, owner)?;
+    let key = unseal(objects, &node, &share)?;
+    if !key.ct_eq(&unseal(objects, &node, &share)?) {
+        return Err(Fault::Mismatch("it decrypted one KEK twice with different results"));
+    }
+    Ok(MemoryKek::new(&key)?)
 }
 
 /// Returns the name of the node whose RSA key should decrypt a KEK stored in the HSM. This is

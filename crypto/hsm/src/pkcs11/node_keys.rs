@@ -147,7 +147,19 @@ pub(super) fn count_keks(objects: &TokenObjects) -> Result<usize, Fault> {
     stored_keks::count(objects.raw(), class).map_err(|error| classify(&error))
 }
 
+/// Reads the node's public keys twice, because every KEK is wrapped to the enrolment key.
 pub(super) fn public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
+    match (read_public_keys(objects, name), read_public_keys(objects, name)) {
+        (Ok(first), Ok(second)) if first == second => Ok(first),
+        (Err(fault), Err(_)) => Err(fault),
+        (Err(fault), _) | (_, Err(fault)) if !matches!(fault, Fault::Permanent(_)) => Err(fault),
+        _ => {
+            Err(Fault::Mismatch("it returned the node's public keys twice with different results"))
+        }
+    }
+}
+
+fn read_public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
     let public = |role: NodeKeyRole| {
         objects.find(ObjectClass::PUBLIC_KEY, role.id(name))?.ok_or_else(missing_public_key)
     };

@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
+use cryptoki::context::Function;
+use cryptoki::error::{Error, RvError};
 use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
 use cryptoki::session::Session as Raw;
 
-use super::faults::{classify, is_stale};
+use super::faults::{classify, is_stale, retry_ambiguous};
 use super::profile::DeviceProfile;
 use super::shared::SharedTokenState;
 use super::templates::node_key::NodeKeyRole;
-use super::templates::object;
+use super::templates::{kek, object};
 use crate::error::HsmError;
 use crate::fault::Fault;
+use crate::keys::KekId;
 
 pub(super) struct TokenObjects {
     raw: Option<Raw>,
@@ -53,7 +56,12 @@ impl TokenObjects {
         class: ObjectClass,
         id: Vec<u8>,
     ) -> Result<Option<ObjectHandle>, Fault> {
-        let reported = self.find_all(&object::search(class, id))?;
+        let template = object::search(class, id);
+        let mut reported = self.find_all(&template)?;
+        // A node replaces a key that is missing, so one wrong answer must not decide that.
+        if reported.is_empty() {
+            reported = self.find_all(&template)?;
+        }
         match reported[..] {
             [] => Ok(None),
             [one] => Ok(Some(one)),
@@ -71,6 +79,14 @@ impl TokenObjects {
             Err(error) if !is_stale(&error) => Err(classify(&error)),
             Ok(()) | Err(_) => Ok(()),
         }
+    }
+
+    /// Like [`Self::destroy`], but fails if `object` is another of the node's keys than `kek`.
+    pub(super) fn destroy_kek(&self, object: ObjectHandle, kek: KekId) -> Result<(), Fault> {
+        if is_other_key(self.raw(), object, kek) {
+            return Err(Fault::Mismatch("a search for a KEK returned another key"));
+        }
+        self.destroy(object)
     }
 
     pub(super) fn private_key(&self, role: NodeKeyRole, name: &str) -> Result<ObjectHandle, Fault> {
@@ -102,6 +118,27 @@ impl TokenObjects {
             )))),
         }
     }
+}
+
+/// Destroys an object that this session has just created for `kek`. If the device returned the
+/// handle of another key instead, that key is kept and the handle is reported as invalid.
+pub(super) fn destroy_own(raw: &Raw, object: ObjectHandle, kek: KekId) -> Result<(), Error> {
+    if is_other_key(raw, object, kek) {
+        return Err(Error::Pkcs11(RvError::ObjectHandleInvalid, Function::DestroyObject));
+    }
+    raw.destroy_object(object)
+}
+
+/// Like [`destroy_own`], for a test key or a recipient's public key.
+pub(super) fn destroy_temporary(raw: &Raw, object: ObjectHandle) -> Result<(), Error> {
+    destroy_own(raw, object, kek::TEST_KEK_ID)
+}
+
+/// Whether `object` is a node's key, or a KEK other than `kek`. A device may truncate labels.
+fn is_other_key(raw: &Raw, object: ObjectHandle, kek: KekId) -> bool {
+    let label = retry_ambiguous(|| raw.get_attributes(object, &[AttributeType::Label]));
+    matches!(label.as_deref(), Ok([Attribute::Label(label)])
+        if label.starts_with(b"strongroom/") && !kek::label(kek).starts_with(label))
 }
 
 /// Returns whether the attribute disables a key usage. Devices may omit such attributes for key

@@ -66,7 +66,7 @@ impl KekLocation {
 /// How AES-GCM IVs are generated on a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IvSource {
-    /// This process supplies the IV, using random bytes from the device.
+    /// This process supplies the IV, using random bytes from the device and the host.
     Host,
     /// Like `Host`, but with `C_EncryptMessage`, which has a separate buffer for the tag. NSS leaves
     /// the tag out of the length that its `C_Encrypt` announces.

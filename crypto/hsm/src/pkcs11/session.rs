@@ -11,14 +11,13 @@ use cryptoki::session::Session as Raw;
 
 use super::call_lock::CallGuard;
 use super::device_keks::{self, DeviceKeks};
-use super::faults::classify;
 use super::identity::IdentityKey;
 use super::library::Library;
 use super::objects::TokenObjects;
 use super::profile::KekLocation;
 use super::shared::SharedTokenState;
 use super::templates::node_key::NodeKeyRole;
-use super::{cipher, memory_keks, node_keys, stored_keks};
+use super::{cipher, memory_keks, node_keys, random, stored_keks};
 use crate::contract::Session;
 use crate::fault::Fault;
 use crate::kek::memory_kek;
@@ -103,6 +102,23 @@ impl Session for TokenSession {
                 device_keks::generate_kek(objects, iv_source, kek, recipients)
             }
             KekLocation::Memory => memory_kek::generate_kek(kek, &self.random(32)?, recipients),
+        }
+    }
+
+    fn check_share(
+        &mut self,
+        name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault> {
+        let location = self.kek_location();
+        let (_call, objects) = self.objects()?;
+        match location {
+            KekLocation::Device(_) => device_keks::check_share(objects, name, kek, share, canary),
+            KekLocation::Memory => {
+                memory_keks::open_share(objects, name, kek, share, canary).map(drop)
+            }
         }
     }
 
@@ -199,8 +215,7 @@ impl Session for TokenSession {
 
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {
         let (_call, objects) = self.objects()?;
-        SecretBytes::fill(length, |bytes| objects.raw().generate_random_slice(bytes))
-            .map_err(|error| classify(&error))
+        random::secret(objects.raw(), length)
     }
 
     fn has_identity(&mut self, name: &str) -> Result<bool, Fault> {

@@ -9,7 +9,7 @@ use cryptoki::session::Session as Raw;
 
 use super::cipher::oaep;
 use super::faults::{classify, classify_decrypt_error, retry_ambiguous};
-use super::objects::TokenObjects;
+use super::objects::{TokenObjects, destroy_temporary};
 use super::templates::node_key::{self, NodeKeyRole};
 use super::templates::optional;
 use crate::error::HsmError;
@@ -26,10 +26,10 @@ pub(super) fn wrap_to(
     let (modulus, exponent) = spki::rsa_parts(recipient)?;
     let template = node_key::recipient(modulus, exponent);
     let import = |[template]: [Vec<Attribute>; 1]| raw.create_object(&template);
-    let destroy = |key| drop(raw.destroy_object(key));
+    let destroy = |key| drop(destroy_temporary(raw, key));
     let public = optional::create_with_fallback([&template], import, destroy)?;
     let wrapped = retry_ambiguous(|| raw.wrap_key(&oaep(hash), public, key));
-    let _ = raw.destroy_object(public);
+    let _ = destroy_temporary(raw, public);
     wrapped.map_err(|error| classify(&error))
 }
 

@@ -290,6 +290,7 @@ fn call_error(error: Error) -> CallError {
         | Fault::SessionLimit(_)
         | Fault::Login(_)
         | Fault::Device(_)
+        | Fault::Mismatch(_)
         | Fault::DecryptFailed(_) => CallError::Failed(reason),
     }
 }

@@ -12,7 +12,7 @@ fn pool(workers: usize, queue: usize) -> (Arc<FakeToken>, Arc<WorkerPool>) {
     let fake = Arc::new(FakeToken::default());
     let options = PoolOptions { workers, queue, deadline: Duration::from_millis(200) };
     let hsm = Arc::clone(&fake) as Arc<dyn Hsm>;
-    (fake, Arc::new(WorkerPool::start(hsm, Arc::default(), options)))
+    (fake, Arc::new(WorkerPool::start(hsm, Arc::default(), Arc::default(), options)))
 }
 
 fn random(pool: &WorkerPool) -> Result<(), HsmError> {

@@ -105,6 +105,7 @@ fn first_step(fault: &Fault) -> RecoveryStep {
         Fault::Session(_)
         | Fault::SessionLimit(_)
         | Fault::DecryptFailed(_)
+        | Fault::Mismatch(_)
         | Fault::Permanent(_) => RecoveryStep::Reopen,
         Fault::Missing(_) | Fault::Login(_) => RecoveryStep::Relogin,
         Fault::Device(_) => RecoveryStep::Reinitialize,

@@ -11,7 +11,7 @@ use super::scratch::ScratchNames;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 use crate::kek::memory_kek::{self, MemoryKek};
-use crate::keys::{GeneratedKek, KekId, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys, WrappedKey};
 use crate::slot::{RewrapRequest, Slot};
 
 const FIRST_START: &str = "first start";
@@ -179,8 +179,9 @@ async fn rotate(
     key: TestKey,
 ) -> Result<TestKey, HsmError> {
     import(slot, new, slot.generate_kek(new, vec![keys.enrolment_spki.clone()]).await?).await?;
-    let request = RewrapRequest { sealed: key.wrapped, aad: AAD.to_vec(), new_aad: AAD.to_vec() };
-    let wrapped = slot.rewrap(old, new, vec![request]).await?.pop().flatten();
+    let wrapped = WrappedKey { kek: old, sealed: key.wrapped, aad: AAD.to_vec() };
+    let request = RewrapRequest { wrapped, new_aad: AAD.to_vec() };
+    let wrapped = slot.rewrap(new, vec![request]).await?.pop().flatten();
     let key = TestKey { plaintext: key.plaintext, wrapped: wrapped.ok_or(HsmError::Integrity)? };
     slot.destroy_kek(old).await?;
     require(!slot.has_kek(old).await?, "C_DestroyObject left the old KEK in the token")?;

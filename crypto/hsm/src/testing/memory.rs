@@ -92,6 +92,16 @@ impl Session for MemoryToken {
         Ok(GeneratedKek { shares, ..memory_kek::generate_kek(kek, &key, &[])? })
     }
 
+    fn check_share(
+        &mut self,
+        _name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault> {
+        MemoryKek::new(&SecretBytes::from_zeroizing(share.to_vec().into()))?.check(kek, canary)
+    }
+
     fn import_kek(
         &mut self,
         _name: &str,

@@ -1,7 +1,7 @@
 //! The conformance suite that every type of HSM token must pass.
 
 use crypto::{GcmCiphertext, SecretBytes};
-use hsm::{HsmError, KekId, OpenError, RewrapRequest, Slot, SlotHealth};
+use hsm::{HsmError, KekId, OpenError, RewrapRequest, Slot, SlotHealth, WrappedKey};
 
 use super::support::{KEK, Result, TestToken, distribute_kek, verifies, wait_for_health};
 
@@ -195,21 +195,27 @@ async fn keys_are_rewrapped_under_a_new_kek(ours: &Slot, theirs: &Slot) -> Resul
     let mut blobs = Vec::new();
     for number in 0..5_u8 {
         let sealed = ours.wrap(KEK, secret(&[number; 32]), vec![number]).await?;
-        blobs.push(RewrapRequest { sealed, aad: vec![number], new_aad: vec![number, number] });
+        let wrapped = WrappedKey { kek: KEK, sealed, aad: vec![number] };
+        blobs.push(RewrapRequest { wrapped, new_aad: vec![number, number] });
     }
-    blobs[3].aad = b"another".to_vec();
-    let moved = theirs.rewrap(KEK, next, blobs.clone()).await?;
+    blobs[3].wrapped.aad = b"another".to_vec();
+    let moved = theirs.rewrap(next, blobs.clone()).await?;
     for (number, moved) in (0..5_u8).zip(moved) {
         let Some(sealed) = moved else {
             assert_eq!(number, 3, "only the key with the wrong AAD may fail");
             continue;
         };
+        let new = WrappedKey { kek: next, sealed: sealed.clone(), aad: vec![number, number] };
+        let pairs = blobs.iter().map(|old| [old.wrapped.clone(), new.clone()]).collect();
+        let expected: Vec<_> = (0..5).map(|other| other == number).collect();
+        assert_eq!(ours.compare(pairs).await?, expected);
         let opened = ours.unwrap(next, sealed, vec![number, number]).await?;
         opened.expose(|key| assert_eq!(key, [number; 32]));
     }
     let unknown = KekId([6; 16]);
     for (from, to) in [(unknown, next), (KEK, unknown)] {
-        let moved = ours.rewrap(from, to, blobs.clone()).await;
+        blobs[0].wrapped.kek = from;
+        let moved = ours.rewrap(to, blobs.clone()).await;
         assert_eq!(moved, Err(HsmError::NoSuchKek(unknown)));
     }
     ours.destroy_kek(next).await?;

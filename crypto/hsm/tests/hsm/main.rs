@@ -14,3 +14,4 @@ mod profiles;
 mod shared_token;
 mod support;
 mod vendors;
+mod wrong_results;

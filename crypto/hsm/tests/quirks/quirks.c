@@ -27,6 +27,13 @@
  *   token-flags=FLAGS   the token shows these flags too
  *   end-in-login        the process ends when the token has answered a C_Login
  *   protected           the PIN is entered at the device: C_Login without a PIN uses QUIRKS_PIN
+ *   wrong=N             the Nth result since N was set is wrong; $QUIRKS.wrong then names the function.
+ *                       Canaries do not count, because the health check decrypts them at any time
+ *   count-canaries      canaries count for `wrong` too
+ *   flip-encrypt        one bit of every result of C_Encrypt is flipped
+ *   flip-decrypt        one bit of every result of C_Decrypt is flipped
+ *   stuck-bit           one bit of every result of C_Decrypt is set, except in canaries
+ *   stuck-random        C_GenerateRandom returns zeros
  *   any device name from vendors.h
  * QUIRKS_LOG     a file that gets a line for each C_Login: "login CODE"
  */
@@ -52,8 +59,9 @@ struct functions { byte_t version[2]; void *call[68]; };
 enum {
     FINALIZE = 1, GET_FUNCTION_LIST = 3, GET_TOKEN_INFO = 6, GET_MECHANISM_LIST = 7, GET_MECHANISM_INFO = 8,
     OPEN_SESSION = 12, CLOSE_SESSION = 13, CLOSE_ALL_SESSIONS = 14, LOGIN = 18, CREATE_OBJECT = 20,
-    GET_ATTRIBUTE_VALUE = 24, FIND_OBJECTS_INIT = 26, ENCRYPT_INIT = 29, ENCRYPT = 30, DECRYPT_INIT = 33,
-    SIGN_INIT = 42, GENERATE_KEY = 58, GENERATE_KEY_PAIR = 59, UNWRAP_KEY = 61, GENERATE_RANDOM = 64
+    GET_ATTRIBUTE_VALUE = 24, FIND_OBJECTS_INIT = 26, FIND_OBJECTS = 27, FIND_OBJECTS_FINAL = 28,
+    ENCRYPT_INIT = 29, ENCRYPT = 30, DECRYPT_INIT = 33, DECRYPT_DATA = 34, SIGN_INIT = 42, SIGN = 43,
+    GENERATE_KEY = 58, GENERATE_KEY_PAIR = 59, WRAP_KEY = 60, UNWRAP_KEY = 61, GENERATE_RANDOM = 64
 };
 enum {
     OK = 0, GENERAL_ERROR = 5, ATTRIBUTE_TYPE_INVALID = 0x12, ATTRIBUTE_VALUE_INVALID = 0x13, MECHANISM_INVALID = 0x70, MECHANISM_PARAM_INVALID = 0x71,
@@ -102,6 +110,7 @@ static ulong_t quirk(const char *word)
 }
 
 #include "vendors.h"
+#include "wrong_results.h"
 
 static rv_t all_closed(ulong_t slot)
 {
@@ -437,7 +446,9 @@ rv_t C_GetFunctionList(struct functions **list)
         fprintf(stderr, "quirks: QUIRKS_MODULE names no module\n");
         return 5;
     }
-    real = shown = *theirs;
+    real = *theirs;
+    add_wrong_results(&real);
+    shown = real;
     shown.call[FINALIZE] = finalize;
     shown.call[GET_FUNCTION_LIST] = C_GetFunctionList;
     shown.call[GET_TOKEN_INFO] = get_token_info;

@@ -1,4 +1,4 @@
-//! Drills a backup whose checksums are right, but whose key versions were already damaged.
+//! Drills a backup whose checksums are right, but whose key versions or KEKs were already damaged.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -16,17 +16,7 @@ const RELEASED: &str = "../chaos-tests/tests/released/stored/8cabff0/embedded-cl
 fn a_damaged_or_missing_version_fails_the_drill() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _context = runtime.enter();
-    let folder = tempfile::tempdir().unwrap();
-    // `tar` would need the `xz` program, which a minimal system lacks.
-    let tar =
-        Command::new("python3").args(["-m", "tarfile", "-e", RELEASED]).arg(folder.path()).status();
-    assert!(tar.unwrap().success());
-    let beside = folder.path().join("embedded-clean/beside");
-    let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
-    let file = beside.join("whole.backup");
-    let identity = beside.join("second.key");
-    let state = cli::backup::StateSelection::default();
-    let (backup, _) = load(&cli::backup::Verify { file, identity, scratch: None, state }).unwrap();
+    let (backup, kit) = released_backup();
 
     let keys = view::all_keys(&backup.records, None, 10_000).unwrap();
     let key = keys.iter().find(|key| &*key.name == "key-14").unwrap();
@@ -63,6 +53,49 @@ fn a_damaged_or_missing_version_fails_the_drill() {
 fn a_long_failure_is_shortened_between_characters() {
     let report = DrillReport { failure: Some("€".repeat(100)), ..DrillReport::default() };
     assert_eq!(report.to_record().failure, Some("€".repeat(85)));
+}
+
+#[test]
+fn either_copy_of_a_kek_restores_a_backup() {
+    const ESCROW_TABLE: u8 = 22;
+    const SECOND_ESCROW_TABLE: u8 = 144;
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _context = runtime.enter();
+    let (backup, kit) = released_backup();
+    let escrow = backup.records.scan(&[ESCROW_TABLE], None, 100).unwrap();
+    let with_wrong_copies = |tables: &[u8]| {
+        let mut changes = Changes::new();
+        for table in [ESCROW_TABLE, SECOND_ESCROW_TABLE] {
+            for (mut name, mut value) in escrow.clone() {
+                name[0] = table;
+                *value.last_mut().unwrap() ^= u8::from(tables.contains(&table));
+                changes.insert(name, Some(value));
+            }
+        }
+        with_changes(&backup, &changes)
+    };
+    let scratch = tempfile::tempdir().unwrap();
+    let backup = with_wrong_copies(&[ESCROW_TABLE]);
+    let report = rehearse(&backup, &kit, scratch.path(), &CancellationToken::new()).unwrap();
+    assert!(report.passed, "{:?}", report.failure);
+    let check = |tables| check_kit(&with_wrong_copies(tables).records, &kit);
+    check(&[SECOND_ESCROW_TABLE]).unwrap();
+    check(&[ESCROW_TABLE, SECOND_ESCROW_TABLE]).unwrap_err();
+}
+
+fn released_backup() -> (LoadedBackup, KitPrivateKey) {
+    let folder = tempfile::tempdir().unwrap();
+    // `tar` would need the `xz` program, which a minimal system lacks.
+    let tar =
+        Command::new("python3").args(["-m", "tarfile", "-e", RELEASED]).arg(folder.path()).status();
+    assert!(tar.unwrap().success());
+    let beside = folder.path().join("embedded-clean/beside");
+    let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
+    let file = beside.join("whole.backup");
+    let identity = beside.join("second.key");
+    let state = cli::backup::StateSelection::default();
+    let (backup, _) = load(&cli::backup::Verify { file, identity, scratch: None, state }).unwrap();
+    (backup, kit)
 }
 
 /// A backup is a snapshot, so the snapshot of a new replica is a backup with valid checksums.

@@ -42,6 +42,7 @@ impl FullBackupWriter {
     /// Returns the stored backup, and the outcome of starting its chain and applying the retention.
     pub(super) async fn write(&self) -> Result<(VerifiedBackup, Result<(), Error>), Error> {
         let BackupService { handles, peer_client, recorder, .. } = &self.service;
+        self.service.check_not_diverged()?;
         let _running = self.service.begin()?;
         let started_at = Instant::now();
         // A snapshot is expensive, so first make sure that the destination responds.
@@ -53,6 +54,8 @@ impl FullBackupWriter {
         let _journal = increments.map(|increments| increments.hold_journal());
         let export = handles.replica.export(started_at + SNAPSHOT_TIMEOUT).await;
         let export = export.map_err(|error| export_error(&error))?;
+        // A large snapshot takes minutes.
+        self.service.check_not_diverged()?;
 
         let cluster = recorder.cluster()?;
         let at = handles.local.now();

@@ -250,6 +250,7 @@ impl IncrementWriter {
     ///
     /// A failed increment is never kept for a retry, so no destroyed key waits to be written.
     async fn append(&self, chain: &ChainRecord, head: ChainHead) -> Result<ChainHead, Error> {
+        self.service.check_not_diverged()?;
         let handles = &self.service.handles;
         let writer = handles.local.node_id();
         let name = chain_name(chain)?;

@@ -20,6 +20,7 @@ use super::member::{BackupReason, MemberBackups};
 use super::stream::BackupService;
 use super::view::{BackupView, ContinuousView, lag};
 use crate::cluster::until_stopped;
+use crate::divergence::DivergedMembers;
 use crate::metrics::{BACKUP_LAG, BACKUP_NEWEST, BACKUP_RECOVERABLE};
 use crate::peer::client::LEADER_RPC_TIMEOUT;
 use crate::protocol::{
@@ -45,6 +46,7 @@ pub(crate) struct ScheduledBackups {
     service: Arc<BackupService>,
     /// Unset if this node has no backup schedule.
     member: Arc<OnceLock<Arc<MemberBackups>>>,
+    diverged: DivergedMembers,
 }
 
 /// What the leader remembers between polls.
@@ -55,8 +57,8 @@ struct ChainWatch {
 }
 
 impl ScheduledBackups {
-    pub(crate) fn new(service: BackupService) -> Self {
-        Self { service: Arc::new(service), member: Arc::default() }
+    pub(crate) fn new(service: BackupService, diverged: DivergedMembers) -> Self {
+        Self { service: Arc::new(service), member: Arc::default(), diverged }
     }
 
     /// Sets the backup schedule. Call this once, before [`Self::run`].
@@ -202,6 +204,7 @@ impl ScheduledBackups {
         let BackupService { handles, peer_client, .. } = &*self.service;
         let me = handles.local.node_id();
         let mut statuses = self.statuses().await;
+        statuses.retain(|(node, _)| !self.diverged.contains(*node));
         let backups = BackupView::new(&statuses);
         if backups.running.is_some()
             || statuses.iter().all(|(_, status)| status.interval_ms.is_none())
@@ -211,7 +214,7 @@ impl ScheduledBackups {
         let mut chains = Vec::new();
         if handles.local.state_format()? >= FORMAT_7 {
             chains = self.chain_statuses().await;
-            chains.retain(|(_, status)| status.is_continuous);
+            chains.retain(|(node, status)| status.is_continuous && !self.diverged.contains(*node));
         }
         if !chains.is_empty() {
             self.begin_continuous_backup().await?;
@@ -226,6 +229,10 @@ impl ScheduledBackups {
                 bytes: record.base_bytes,
             };
             statuses.push((me, BackupStatus { last: Some(last), ..BackupStatus::default() }));
+        }
+        // A diverged member may have written the newest backup or one of its increments.
+        for (_, status) in &mut statuses {
+            status.last.take_if(|last| self.diverged.may_have_written(last.index));
         }
         match select_backup_node(handles.local.now(), me, &statuses, &continuous) {
             Some(node) if node == me => return self.begin(BackupReason::Schedule),

@@ -90,6 +90,13 @@ impl BackupService {
         }
     }
 
+    pub(super) fn check_not_diverged(&self) -> Result<(), Error> {
+        if self.handles.replica.is_diverged() {
+            return Err(Error::WrongState("this node's state differs from the cluster's".into()));
+        }
+        Ok(())
+    }
+
     /// Starts a backup encrypted to `recipients`, which are age keys (`age1...`) or raw X25519 keys
     /// in base64. `file` is the name under which the caller will store it.
     pub async fn stream(

@@ -85,19 +85,30 @@ fn member(member: &MemberFacts) -> Vec<Finding> {
         );
         all.push(serious("low_disk_space", &message, STATUS));
     }
-    // All releases send a warning as one line that starts with its kind.
-    let tls = format!("`{}`", WarningKind::Tls.word());
-    let seal = format!("`{}`: ", WarningKind::Seal.word());
-    for line in &member.warnings {
-        if let Some(cause) = line.strip_prefix(&seal) {
-            let message = format!("Do not stop {name} before you repair its seal: {cause}.");
-            all.push(serious("seal", &message, &PROBE_HSM.replace("probe", "reseal")));
-            continue;
-        }
-        let id = if line.starts_with(&tls) { "expiring_certificate" } else { "node_warning" };
-        all.push(warning(id, &format!("Node {name} reports a warning. {line}."), STATUS));
-    }
+    all.extend(member.warnings.iter().map(|line| member_warning(name, line)));
     all
+}
+
+/// All releases send a warning as one line that starts with its kind.
+fn member_warning(name: &str, line: &str) -> Finding {
+    let cause = |kind: WarningKind| line.strip_prefix(&format!("`{}`: ", kind.word()));
+    if let Some(cause) = cause(WarningKind::Seal) {
+        let message = format!("Do not stop {name} before you repair its seal: {cause}.");
+        return serious("seal", &message, &PROBE_HSM.replace("probe", "reseal"));
+    }
+    for (kind, id, fix) in [
+        (WarningKind::HsmMismatch, "hsm_mismatch", PROBE_HSM),
+        (WarningKind::KekShare, "hsm_mismatch", PROBE_HSM),
+        (WarningKind::KekRewrap, "rewrap_blocked", STATUS),
+        (WarningKind::StateDigest, "state_mismatch", STATUS),
+    ] {
+        if let Some(cause) = cause(kind) {
+            return serious(id, &format!("Node {name} reports that {cause}."), fix);
+        }
+    }
+    let id =
+        if cause(WarningKind::Tls).is_some() { "expiring_certificate" } else { "node_warning" };
+    warning(id, &format!("Node {name} reports a warning. {line}."), STATUS)
 }
 
 fn fault_tolerance(facts: &Facts) -> Option<Finding> {

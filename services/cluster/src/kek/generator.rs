@@ -1,9 +1,9 @@
 //! Generates a new KEK epoch, wrapped to every member and recovery kit.
 
-use std::collections::BTreeMap;
-
-use model::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
-use model_types::{Epoch, KekId, KitId, NodeId};
+use model::{
+    FORMAT_8, KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch, ProposeTwiceEscrowedEpoch,
+};
+use model_types::{Epoch, KekId, NodeId};
 use pipeline::Error;
 use tokio::time::Instant;
 use wrapping::{Unwrapper, hsm_error};
@@ -11,8 +11,12 @@ use wrapping::{Unwrapper, hsm_error};
 use super::observed_state::ObservedState;
 use crate::handles::Handles;
 
-/// Copies of one KEK, each encrypted to a recovery kit (an offline key pair for disaster recovery).
-pub(crate) type Escrow = BTreeMap<KitId, Vec<u8>>;
+/// The change that proposes a new KEK. It depends on the recovery kits and the state format.
+pub(crate) enum EpochProposal {
+    WithoutKits(ProposeEpoch),
+    Escrowed(ProposeEscrowedEpoch),
+    TwiceEscrowed(ProposeTwiceEscrowedEpoch),
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct EpochGenerator {
@@ -27,13 +31,15 @@ impl EpochGenerator {
 
     /// Generates a KEK and wraps it to every verified member and recovery kit, ready to be proposed
     /// as one change. Like every other node, this one imports its copy only after the commit.
-    pub(crate) async fn generate(
-        &self,
-        observed: &ObservedState,
-    ) -> Result<(NewEpoch, Escrow), Error> {
+    pub(crate) async fn generate(&self, observed: &ObservedState) -> Result<EpochProposal, Error> {
         let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) =
             observed.recipients().into_iter().unzip();
-        keys.extend(observed.verified_kits.values().map(|kit| kit.public.clone()));
+        let has_second_copies = observed.cluster.format >= FORMAT_8;
+        let kit_keys = || observed.verified_kits.values().map(|kit| kit.public.clone());
+        keys.extend(kit_keys());
+        if has_second_copies {
+            keys.extend(kit_keys());
+        }
         let expected = keys.len();
         let kek = KekId(self.handles.local.environment().random_id()?);
         let generated =
@@ -51,8 +57,19 @@ impl EpochGenerator {
             canary: generated.canary,
             made_by: self.handles.local.node_id(),
         };
-        let escrow: BTreeMap<_, _> = observed.verified_kits.keys().copied().zip(shares).collect();
-        Ok((epoch, escrow))
+        let kits = observed.verified_kits.keys().copied();
+        let first: Vec<_> = shares.by_ref().take(kits.len()).collect();
+        Ok(if first.is_empty() {
+            EpochProposal::WithoutKits(ProposeEpoch(epoch))
+        } else if has_second_copies {
+            let escrow = kits.zip(first.into_iter().zip(shares)).collect();
+            EpochProposal::TwiceEscrowed(ProposeTwiceEscrowedEpoch { epoch, escrow })
+        } else {
+            EpochProposal::Escrowed(ProposeEscrowedEpoch {
+                epoch,
+                escrow: kits.zip(first).collect(),
+            })
+        })
     }
 
     pub(crate) async fn propose(
@@ -60,11 +77,11 @@ impl EpochGenerator {
         observed: &ObservedState,
         deadline: Instant,
     ) -> Result<KekEpoch, Error> {
-        let (epoch, escrow) = self.generate(observed).await?;
-        let epoch = if escrow.is_empty() {
-            self.handles.system.commit(ProposeEpoch(epoch), deadline).await?
-        } else {
-            self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, deadline).await?
+        let system = &self.handles.system;
+        let epoch = match self.generate(observed).await? {
+            EpochProposal::WithoutKits(change) => system.commit(change, deadline).await?,
+            EpochProposal::Escrowed(change) => system.commit(change, deadline).await?,
+            EpochProposal::TwiceEscrowed(change) => system.commit(change, deadline).await?,
         };
         let members = observed.recipients().len();
         let kits = observed.verified_kits.len();

@@ -15,6 +15,7 @@ use crate::status::lag::is_caught_up;
 
 /// A point-in-time view of the replicated state, this node's HSM slot and Raft.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the observations are independent of each other")]
 pub(crate) struct ObservedState {
     pub(crate) me: NodeId,
     pub(crate) is_leader: bool,
@@ -37,6 +38,8 @@ pub(crate) struct ObservedState {
     pub(crate) verified_kits: BTreeMap<KitId, KitStatement>,
     /// The recovery kits that the latest KEK is wrapped to.
     pub(crate) escrowed: BTreeSet<KitId>,
+    /// Whether a member has asked for a new KEK, because its copy of the latest one does not unwrap.
+    pub(crate) is_latest_rejected: bool,
     /// The newest state format that each member supports, for the members that responded.
     pub(crate) formats: BTreeMap<NodeId, u16>,
     /// Set if this cluster was restored or recovered from an earlier cluster.
@@ -102,7 +105,8 @@ impl ObservedState {
     }
 
     /// Returns whether a new KEK is needed: members or recovery kits have changed, or the latest
-    /// KEK is in a lost HSM, predates a restore or recovery, or is due for rotation.
+    /// KEK is in a lost HSM, predates a restore or recovery, was rejected by a member, or is due for
+    /// rotation.
     pub(crate) fn needs_epoch(&self) -> bool {
         let Some(latest) = self.epoch(self.cluster.latest_epoch) else { return false };
         // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.
@@ -125,6 +129,7 @@ impl ObservedState {
             || has_new_kit
             || has_removed_kit
             || exposed
+            || self.is_latest_rejected
             || due
     }
 

@@ -16,6 +16,7 @@ use wrapping::Unwrapper;
 use super::damaged::DamagedVersions;
 use super::observed_state::{ObservedState, RaftProgress, VersionCounts};
 use super::presence::KekPresence;
+use super::rejected_shares::RejectedShares;
 use super::verified_kits::VerifiedKitCache;
 use super::{outgoing, verified_kits};
 use crate::formats::FormatPoller;
@@ -34,6 +35,7 @@ struct Inner {
     roster: Arc<Roster>,
     formats: FormatPoller,
     damaged: DamagedVersions,
+    rejected_shares: RejectedShares,
     presence: KekPresence,
     canary: Mutex<Option<KekId>>,
     kits: Mutex<VerifiedKitCache>,
@@ -63,6 +65,7 @@ impl StateObserver {
         roster: Arc<Roster>,
         formats: FormatPoller,
         damaged: DamagedVersions,
+        rejected_shares: RejectedShares,
     ) -> Self {
         Self(Arc::new(Inner {
             handles,
@@ -70,6 +73,7 @@ impl StateObserver {
             roster,
             formats,
             damaged,
+            rejected_shares,
             presence: KekPresence::default(),
             canary: Mutex::default(),
             kits: Mutex::default(),
@@ -101,9 +105,15 @@ impl StateObserver {
         };
         let observed = ObservedState {
             me: handles.local.node_id(),
-            // A leading arbiter leaves all work to its successor.
-            is_leader: handles.local.is_leader() && !handles.local.node().is_arbiter(),
+            // A leader of last resort leaves all work to its successor.
+            is_leader: handles.local.is_leader()
+                && !handles.local.node().is_arbiter()
+                && !handles.replica.is_diverged(),
             slot_healthy,
+            is_latest_rejected: self
+                .0
+                .rejected_shares
+                .needs_replacement(stored.cluster.latest_epoch),
             cluster: stored.cluster,
             epochs: stored.epochs,
             version_counts: stored.version_counts,
@@ -200,9 +210,12 @@ impl Inner {
         self.presence.present()
     }
 
-    /// Publishes whether the HSM slot has the required KEKs, and points the HSM health check at the
-    /// active KEK.
+    /// Publishes whether the HSM slot has the required KEKs, gives it their canaries, and points
+    /// the HSM health check at the active KEK.
     fn publish_slot_state(&self, observed: &ObservedState) {
+        for epoch in observed.required_epochs() {
+            self.unwrapper.slot().add_canary(hsm::KekId(epoch.kek.0), epoch.canary.clone());
+        }
         self.unwrapper.report_keks(observed.holds_active(), observed.holds_required_keks());
         if let Some(active) = observed.epoch(observed.cluster.active_epoch)
             && observed.keks_in_slot.contains(&active.kek)

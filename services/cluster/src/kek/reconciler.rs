@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hsm::HsmError;
 use model::{KekEpoch, MembershipState, RetireEpoch, SwitchFormat};
 use model_types::{Epoch, NodeId};
 use pipeline::{Error, NodeInfo};
@@ -22,7 +23,9 @@ use super::steps::{ReconcileStep, next_steps};
 use super::{exposures, succession};
 use crate::handles::Handles;
 use crate::leadership::Leadership;
+use crate::metrics::{KEK_MISMATCHES, KekMismatch};
 use crate::peer::reporter::{MemberReport, MemberReporter};
+use crate::status::condition::{WarningKind, Warnings};
 use crate::wake::ReconcilerWaker;
 
 /// How often the reconciler checks the state if nothing wakes it sooner.
@@ -43,6 +46,7 @@ pub(crate) struct Reconciler {
     pub(crate) rewrapper: Rewrapper,
     pub(crate) rotator: BulkRotator,
     pub(crate) wake: ReconcilerWaker,
+    pub(crate) warnings: Warnings,
     /// Shared with the service that removes members.
     pub(crate) removal_lock: Arc<tokio::sync::Mutex<()>>,
 }
@@ -97,7 +101,11 @@ impl Reconciler {
 
     /// Tries the pending steps in order until one succeeds. Returns whether any did.
     async fn run_next_step(&self, observed: &ObservedState, failures: &mut StepBackoff) -> bool {
-        for step in next_steps(observed) {
+        let steps = next_steps(observed);
+        if !steps.iter().any(|step| matches!(step, ReconcileStep::Rewrap(_))) {
+            self.rewrapper.checker.clear_warning();
+        }
+        for step in steps {
             if failures.is_backing_off(step) {
                 continue;
             }
@@ -143,7 +151,11 @@ impl Reconciler {
         match step {
             ReconcileStep::ReportAddress => self.report_address().await,
             ReconcileStep::Accept(number) => self.accept(epoch(number)?).await,
-            ReconcileStep::Acknowledge(number) => self.acknowledge(number).await,
+            ReconcileStep::Acknowledge(number) => {
+                // A KEK that is in the slot may not have been verified, as after a crash.
+                self.import(epoch(number)?).await?;
+                self.acknowledge(number).await
+            }
             ReconcileStep::Destroy(number) => self.destroy(epoch(number)?).await,
             ReconcileStep::HandOver => match self.leadership.fit_successor().await {
                 Some(node) => self.leadership.transfer_to(node, deadline).await,
@@ -199,9 +211,7 @@ impl Reconciler {
                 tracing::info!(node = node.0, name, "demoting a voter to standby");
                 map_membership_result(replica.demote(node, deadline).await)
             }
-            ReconcileStep::Rewrap(number) => {
-                self.rewrapper.run_time_slice(epoch(number)?, deadline).await
-            }
+            ReconcileStep::Rewrap(number) => self.rewrapper.run_time_slice(epoch(number)?).await,
             ReconcileStep::Retire(number) => {
                 self.handles.system.commit(RetireEpoch { epoch: number }, deadline).await?;
                 tracing::info!(
@@ -223,11 +233,28 @@ impl Reconciler {
         self.observer.wait_until(|observed| !observed.moved).await
     }
 
-    async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
+    /// Imports this node's copy of a KEK, or verifies the KEK if the slot has it. Asks for a new KEK
+    /// if the copy is wrong.
+    async fn import(&self, epoch: &KekEpoch) -> Result<(), Error> {
         let share = epoch.shares.get(&self.handles.local.node_id()).cloned().unwrap_or_default();
-        let slot = self.unwrapper.slot();
         let kek = hsm::KekId(epoch.kek.0);
-        slot.import_kek(kek, share, epoch.canary.clone()).await.map_err(hsm_error)?;
+        let imported = self.unwrapper.slot().import_kek(kek, share, epoch.canary.clone()).await;
+        if let Err(HsmError::BadShare(cause)) = &imported {
+            KEK_MISMATCHES[KekMismatch::Share].inc();
+            let message = format!(
+                "its token rejected its copy of the KEK of epoch {}, because {cause}. Either this \
+                 token or that of {} returned a wrong result",
+                epoch.epoch,
+                self.handles.local.node_label(epoch.made_by)
+            );
+            self.warnings.report(WarningKind::KekShare, Err(message));
+            self.reporter.reject_share(epoch.epoch).await?;
+        }
+        imported.map_err(hsm_error)
+    }
+
+    async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
+        self.import(epoch).await?;
         self.observer.set_kek_present(epoch.kek, true);
         tracing::info!(epoch = epoch.epoch.0, "the slot holds the KEK");
         if epoch.acknowledged.contains(&self.handles.local.node_id()) {

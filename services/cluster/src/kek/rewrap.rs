@@ -2,19 +2,22 @@
 //!
 //! The work runs in short time slices, so that other reconciler steps are not delayed, and resumes
 //! from the replicated state. The HSM processes the next batch while earlier batches are being
-//! committed.
+//! checked by another member and committed.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use model::{KekEpoch, Reject, Rewrap, RewrappedVersion, WrappedMaterial, view};
-use model_types::{Epoch, KeyId, Version};
+use model_types::{KeyId, Version};
 use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use wrapping::{KeyBinding, Unwrapper};
+use wrapping::{KeyBinding, RewrappedKey, Unwrapper};
 
 use super::damaged::DamagedVersions;
 use super::rate_limit::{WrapRateLimiter, batch_size};
+use super::rewrap_check::RewrapChecker;
 use crate::handles::Handles;
 use crate::metrics::KEK_REWRAPPED;
 
@@ -22,7 +25,10 @@ const TIME_SLICE: Duration = Duration::from_millis(250);
 /// The number of concurrent HSM calls, each with `KEYS_PER_CALL` keys. This keeps the HSM busy but delays
 /// client requests by less than a millisecond.
 const MAX_CONCURRENT_CALLS: usize = 4;
-const KEYS_PER_CALL: usize = 4;
+pub(super) const KEYS_PER_CALL: usize = 4;
+/// Few enough keys for a slow HSM to check within the timeout of one request.
+const KEYS_PER_CHECK: usize = 32;
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many batches may be committing while the next is prepared.
 const MAX_PENDING_COMMITS: usize = 2;
 
@@ -32,6 +38,7 @@ pub(crate) struct Rewrapper {
     unwrapper: Unwrapper,
     rate_limiter: WrapRateLimiter,
     damaged: DamagedVersions,
+    pub(super) checker: Arc<RewrapChecker>,
 }
 
 /// A wrapped key version, with the key's identity and attributes, which form the AAD needed to
@@ -47,18 +54,15 @@ impl Rewrapper {
         unwrapper: Unwrapper,
         rate_limiter: WrapRateLimiter,
         damaged: DamagedVersions,
+        checker: Arc<RewrapChecker>,
     ) -> Self {
-        Self { handles, unwrapper, rate_limiter, damaged }
+        Self { handles, unwrapper, rate_limiter, damaged, checker }
     }
 
     /// Rewraps key versions under the active KEK for one time slice. The commit is a
     /// compare-and-set: a version changed concurrently is skipped, and picked up later if
     /// necessary.
-    pub(crate) async fn run_time_slice(
-        &self,
-        from: &KekEpoch,
-        deadline: Instant,
-    ) -> Result<(), Error> {
+    pub(crate) async fn run_time_slice(&self, from: &KekEpoch) -> Result<(), Error> {
         let slice_end = Instant::now() + TIME_SLICE;
         let mut after = None;
         let mut committing = JoinSet::new();
@@ -68,15 +72,15 @@ impl Rewrapper {
             let Some(last) = last else { break };
             after = Some(last);
             self.rate_limiter.acquire(rate, batch.len()).await;
-            let items = self.rewrap_batch(from, &active, batch).await?;
+            let keys = self.rewrap_batch(from, &active, batch).await?;
             if committing.len() >= MAX_PENDING_COMMITS
                 && let Some(committed) = committing.join_next().await
             {
                 flatten_join_result(committed)?;
             }
             let rewrapper = self.clone();
-            let from = from.epoch;
-            committing.spawn(async move { rewrapper.commit_batch(from, items, deadline).await });
+            let from = from.clone();
+            committing.spawn(async move { rewrapper.commit_batch(&from, &active, keys).await });
         }
         while let Some(committed) = committing.join_next().await {
             flatten_join_result(committed)?;
@@ -117,50 +121,42 @@ impl Rewrapper {
         })
     }
 
-    /// Rewraps a batch with concurrent HSM calls. Versions that fail to unwrap are recorded as
-    /// damaged and left unchanged.
+    /// Rewraps a batch with concurrent HSM calls.
     async fn rewrap_batch(
         &self,
         from: &KekEpoch,
         active: &KekEpoch,
         batch: Vec<RewrapItem>,
-    ) -> Result<Vec<RewrappedVersion>, Error> {
-        let keks = (wrapping::kek(from), wrapping::kek(active));
-        let mut chunks =
-            batch.chunks(KEYS_PER_CALL).map(<[RewrapItem]>::to_vec).collect::<Vec<_>>().into_iter();
-        let mut calls = JoinSet::new();
-        let mut items = Vec::with_capacity(batch.len());
-        loop {
-            for chunk in chunks.by_ref().take(MAX_CONCURRENT_CALLS - calls.len()) {
-                let slot = self.unwrapper.slot().clone();
-                calls.spawn(async move {
-                    let rewrapped = wrapping::rewrap(&slot, keks, &chunk).await;
-                    rewrapped.map(|rewrapped| (chunk, rewrapped))
-                });
-            }
-            let Some(rewrapped) = calls.join_next().await else { return Ok(items) };
-            let (chunk, rewrapped) = flatten_join_result(rewrapped)?;
-            for ((binding, _), wrapped) in chunk.into_iter().zip(rewrapped) {
-                let key = binding.key;
-                let version = binding.version;
-                match wrapped {
-                    Some(wrapped) => items.push(RewrappedVersion { key, version, wrapped }),
-                    None => self.damaged.add(key, version),
-                }
-            }
-        }
+    ) -> Result<Vec<RewrappedKey>, Error> {
+        let slot = self.unwrapper.slot();
+        let rewrap = |keys| wrapping::rewrap(slot, from.kek, wrapping::kek(active), keys);
+        let calls: Vec<_> = batch.chunks(KEYS_PER_CALL).map(rewrap).collect();
+        stream::iter(calls).buffer_unordered(MAX_CONCURRENT_CALLS).try_concat().await
     }
 
+    /// Has a batch checked, and then commits it. Versions that fail to unwrap are recorded as damaged
+    /// and left unchanged.
     async fn commit_batch(
         &self,
-        from: Epoch,
-        items: Vec<RewrappedVersion>,
-        deadline: Instant,
+        from: &KekEpoch,
+        active: &KekEpoch,
+        keys: Vec<RewrappedKey>,
     ) -> Result<(), Error> {
+        let check = |keys| self.checker.check(from, active, keys);
+        let checks: Vec<_> = keys.chunks(KEYS_PER_CHECK).map(check).collect();
+        stream::iter(checks).buffer_unordered(MAX_CONCURRENT_CALLS).try_collect::<()>().await?;
+        let mut items = Vec::with_capacity(keys.len());
+        for RewrappedKey { binding: KeyBinding { key, version, .. }, new, .. } in keys {
+            match new {
+                Some(wrapped) => items.push(RewrappedVersion { key, version, wrapped }),
+                None => self.damaged.add(key, version),
+            }
+        }
         if items.is_empty() {
             return Ok(());
         }
-        match self.handles.system.propose(Rewrap { from, items }, deadline).await? {
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        match self.handles.system.propose(Rewrap { from: from.epoch, items }, deadline).await? {
             Ok(rewrapped) => {
                 KEK_REWRAPPED.add(rewrapped.into());
                 Ok(())

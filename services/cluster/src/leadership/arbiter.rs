@@ -6,13 +6,10 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Leadership;
 use crate::metrics::ARBITER_TERMS;
-
-/// Short, because no request is served while an arbiter leads.
-const HAND_OVER_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Campaigns once there has been no leader for `campaign_delay`, and hands over after winning.
 pub(crate) async fn run_as_arbiter(leadership: Leadership, campaign_delay: Duration) {
@@ -22,7 +19,9 @@ pub(crate) async fn run_as_arbiter(leadership: Leadership, campaign_delay: Durat
         replica.set_may_campaign(false);
         let has_leader = leader.borrow_and_update().is_some();
         if leadership.is_leader() {
-            hand_over(&leadership).await;
+            ARBITER_TERMS.inc();
+            tracing::warn!("this arbiter leads until another voter has caught up");
+            leadership.hand_over_at_once().await;
         } else if !has_leader {
             if let Ok(Ok(())) = timeout(campaign_delay, leader.changed()).await {
                 continue;
@@ -32,20 +31,5 @@ pub(crate) async fn run_as_arbiter(leadership: Leadership, campaign_delay: Durat
         if leader.changed().await.is_err() {
             return;
         }
-    }
-}
-
-async fn hand_over(leadership: &Leadership) {
-    ARBITER_TERMS.inc();
-    tracing::warn!("this arbiter leads until another voter has caught up");
-    while leadership.is_leader() {
-        let mut candidates = leadership.candidates();
-        // Polling the voters of the lost site would take a whole timeout.
-        candidates.retain(|candidate| candidate.matched > 0);
-        // Even a voter with a failed HSM is a better leader, because it serves revocations.
-        if let Some(node) = leadership.choose(candidates, |_, status| status.is_some()).await {
-            leadership.hand_over_to(node).await;
-        }
-        sleep(HAND_OVER_INTERVAL).await;
     }
 }

@@ -1,7 +1,8 @@
 //! Keeps leadership on a healthy node whenever there is one.
 //!
-//! A node is unfit if its HSM is unhealthy or lacks a KEK, its disk is nearly full, or it is
-//! cordoned or draining. An unfit node does not campaign, and hands over leadership if it has it.
+//! A node is unfit if its HSM is unhealthy or lacks a KEK, its disk is nearly full, its state
+//! has diverged, or it is cordoned or draining.
+//! An unfit node does not campaign, and hands over leadership if it has it.
 //! If no leader emerges for a while, it campaigns anyway. A leader without a usable HSM is a
 //! *caretaker*: it serves reads, revocations and membership changes, but rejects cryptographic
 //! operations until a fit node is available.
@@ -86,6 +87,7 @@ impl FitnessMonitor {
 
     pub(crate) async fn run(self) {
         let mut health = self.unwrapper.slot().health();
+        let mut leader = self.handles.local.watch_leader();
         let mut state = MonitorState::default();
         loop {
             self.handles.system.load_recent_operations().await;
@@ -93,6 +95,7 @@ impl FitnessMonitor {
             tokio::select! {
                 () = pipeline::next_poll(POLL_INTERVAL) => {}
                 Ok(()) = health.changed() => {}
+                Ok(()) = leader.changed(), if self.handles.replica.is_diverged() => {}
             }
         }
     }
@@ -120,7 +123,13 @@ impl FitnessMonitor {
             );
             state.may_campaign = Some(decision.may_campaign);
         }
-        if decision.hand_over && state.last_attempt.is_none_or(|at| now - at >= HAND_OVER_INTERVAL)
+        if leads && self.handles.replica.is_diverged() {
+            tracing::warn!(
+                "this node's state has diverged, so it leads only until another voter can"
+            );
+            self.leadership.hand_over_at_once().await;
+        } else if decision.hand_over
+            && state.last_attempt.is_none_or(|at| now - at >= HAND_OVER_INTERVAL)
         {
             state.last_attempt = Some(now);
             self.hand_over(state).await;

@@ -11,6 +11,7 @@ use crate::backup::{BackupReason, BackupRecorder, ScheduledBackups};
 use crate::cluster_ca::CertificateManager;
 use crate::doctor::Doctor;
 use crate::handles::Handles;
+use crate::kek::RewrapChecker;
 use crate::leadership::PreferredZone;
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::joining::{AdmissionHandler, JoinHandler};
@@ -41,6 +42,7 @@ pub struct PeerHandler {
     pub(crate) auto_admission: AutoAdmission,
     pub(crate) discovery: AddressDiscovery,
     pub(crate) preferred_zone: PreferredZone,
+    pub(crate) rewrap_checker: Arc<RewrapChecker>,
 }
 
 impl PeerHandler {
@@ -151,6 +153,9 @@ impl PeerHandler {
             | PeerRpc::RecordBackup(_)
             | PeerRpc::Facts
             | PeerRpc::Chain(_)
+            | PeerRpc::CheckRewrap(_)
+            | PeerRpc::SuspendToken
+            | PeerRpc::RejectShare(_)
                 if self.involves_arbiter(from) =>
             {
                 encode_response::<()>(Err(Error::Forbidden))
@@ -162,6 +167,12 @@ impl PeerHandler {
                 encode_response(self.purges.commit(from, through, has_old_data).await)
             }
             PeerRpc::Chain(rpc) => Box::pin(self.backups.handle(from, rpc)).await,
+            PeerRpc::CheckRewrap(check) => encode_response(self.rewrap_checker.handle(check).await),
+            PeerRpc::SuspendToken => encode_response(self.rewrap_checker.suspend_token(from)),
+            PeerRpc::RejectShare(epoch) => {
+                encode_response(self.reporter.record_rejected_share(from, epoch))
+            }
+            PeerRpc::Digests => encode_response(Ok(self.handles.replica.digests())),
             PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })

@@ -1,19 +1,21 @@
-//! Reports facts about this member to the leader for the Raft log: its addresses, and the KEKs that
-//! it has imported or destroyed.
+//! Reports facts about this member to the leader: its addresses, and the KEKs that
+//! it has imported, rejected or destroyed.
 
-use model::{AcknowledgeEpoch, ForgetEpoch, MoveMember};
+use model::{AcknowledgeEpoch, ForgetEpoch, MoveMember, view};
 use model_types::{Epoch, NodeId};
 use pipeline::Error;
 use tokio::time::Instant;
 
 use crate::handles::Handles;
+use crate::kek::RejectedShares;
 use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
-use crate::protocol::MemberRequest;
+use crate::protocol::{MemberRequest, PeerRpc};
 
 #[derive(Clone, Debug)]
 pub(crate) struct MemberReporter {
     handles: Handles,
     peer_client: PeerClient,
+    rejected_shares: RejectedShares,
 }
 
 #[derive(Clone, Debug)]
@@ -24,8 +26,33 @@ pub(crate) enum MemberReport {
 }
 
 impl MemberReporter {
-    pub(crate) fn new(handles: Handles, peer_client: PeerClient) -> Self {
-        Self { handles, peer_client }
+    pub(crate) fn new(
+        handles: Handles,
+        peer_client: PeerClient,
+        rejected_shares: RejectedShares,
+    ) -> Self {
+        Self { handles, peer_client, rejected_shares }
+    }
+
+    /// Asks the leader for a new KEK, because this node's copy for `epoch` does not unwrap.
+    pub(crate) async fn reject_share(&self, epoch: Epoch) -> Result<(), Error> {
+        match self.peer_client.leader()? {
+            LeaderLocation::Local => {
+                self.record_rejected_share(self.handles.local.node_id(), epoch)
+            }
+            LeaderLocation::Remote(leader) => {
+                self.peer_client.rpc(leader, &PeerRpc::RejectShare(epoch)).await
+            }
+        }
+    }
+
+    /// Runs on the leader. An older epoch needs no replacement, because it has one already.
+    pub(crate) fn record_rejected_share(&self, node: NodeId, epoch: Epoch) -> Result<(), Error> {
+        let cluster = self.handles.local.read(|view| view::cluster(view))?;
+        if cluster.is_some_and(|cluster| cluster.latest_epoch == epoch) {
+            self.rejected_shares.record(node, epoch);
+        }
+        Ok(())
     }
 
     /// Sends a report to the leader, or commits it directly if this node is the leader.

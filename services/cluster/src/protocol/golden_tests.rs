@@ -37,7 +37,7 @@ fn cluster_messages_match_the_golden_file() {
 
     suite.bytes("rpc.prefix", &[RPC_PREFIX]);
     suite.message::<PeerRpc>("rpc.request");
-    assert_eq!(golden::variant_count::<PeerRpc>(), 10, "add the response of the new request below");
+    assert_eq!(golden::variant_count::<PeerRpc>(), 14, "add the response of the new request below");
     suite.message::<RpcResponse<DrainResponse>>("rpc.leave.response");
     suite.message::<RpcResponse<()>>("rpc.takeover.response");
     suite.message::<RpcResponse<Vec<String>>>("rpc.expected_members.response");
@@ -52,6 +52,10 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<super::ChainStatus>>("rpc.chain_status.response");
     suite.message::<RpcResponse<Option<bool>>>("rpc.sees_chain.response");
     suite.message::<RpcResponse<bool>>("rpc.shares_chain.response");
+    suite.message::<RpcResponse<Vec<bool>>>("rpc.check_rewrap.response");
+    suite.message::<RpcResponse<()>>("rpc.suspend_token.response");
+    suite.message::<RpcResponse<()>>("rpc.reject_share.response");
+    suite.message::<RpcResponse<raft_store::Digests>>("rpc.digests.response");
 
     // Messages carry operator-signed documents as opaque bytes, so the message samples do not test
     // their encoding. Check two document types here; the golden files of the `model` crate check

@@ -3,11 +3,12 @@
 //! They use a separate prefix byte on the forward channel, so older releases reject them cleanly
 //! and [`MemberRequest`](super::MemberRequest) stays unchanged.
 
-use model_types::{NodeId, Revision, TokenId};
+use model_types::{Epoch, KekId, NodeId, Revision, TokenId};
 use pipeline::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use trust::{AdmissionGrant, OperatorsLink};
+use wrapping::RewrappedKey;
 
 use super::backup::ChainRpc;
 use super::drain::DrainRpc;
@@ -38,6 +39,23 @@ pub(crate) enum PeerRpc {
     Relay(AddressAnnouncement),
     /// Release 0.4 rejects these requests.
     Chain(ChainRpc),
+    /// Asks whether the receiver's token agrees with each rewrap. Release 0.5 rejects this request
+    /// and the following ones.
+    CheckRewrap(RewrapCheck),
+    /// Tells the receiver that the leader's token and a third one disagree with its own.
+    SuspendToken,
+    /// Tells the leader that the sender's copy of this epoch's KEK does not unwrap.
+    RejectShare(Epoch),
+    /// Requests the digests of the receiver's state at recent log indexes.
+    Digests,
+}
+
+/// Keys that the leader has rewrapped from one KEK to another, but not proposed yet.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct RewrapCheck {
+    pub(crate) from: KekId,
+    pub(crate) to: KekId,
+    pub(crate) keys: Vec<RewrappedKey>,
 }
 
 /// What `doctor` needs to know about a member besides its status.

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use wrapping::Unwrapper;
 
+use crate::divergence::DIVERGED_MESSAGE;
 use crate::handles::Handles;
 use crate::protocol::{NodeRecovery, NodeStatus, Phase, Role};
 use crate::status::lag::is_caught_up;
@@ -172,6 +173,20 @@ impl NodeCondition {
         }
     }
 
+    /// Background task that raises a warning once this node's token has returned a wrong result. It
+    /// stays until the node restarts.
+    pub(crate) async fn warn_about_mismatches(self) {
+        let mut mismatches = self.0.unwrapper.slot().mismatches();
+        mismatches.mark_changed();
+        while mismatches.changed().await.is_ok() {
+            let Some(hsm::Mismatches { last_cause, .. }) = *mismatches.borrow() else { continue };
+            let message = format!(
+                "its token has returned a wrong result, and should be replaced: {last_cause}"
+            );
+            self.0.warnings.report(WarningKind::HsmMismatch, Err(message));
+        }
+    }
+
     pub(crate) fn set_removal_reason(&self, reason: Option<&'static str>) {
         if self.0.removed.send_replace(reason) != reason
             && let Some(reason) = reason
@@ -187,7 +202,9 @@ impl NodeCondition {
     /// Explains why this node is not ready. Returns `None` if it is ready or merely draining.
     pub fn not_ready_reason(&self) -> Option<String> {
         let replica = &self.0.handles.replica;
-        if !replica.had_leader_within(LEADERLESS_GRACE_PERIOD) {
+        if replica.is_diverged() {
+            Some(DIVERGED_MESSAGE.into())
+        } else if !replica.had_leader_within(LEADERLESS_GRACE_PERIOD) {
             let outage = self.0.outage.borrow().clone();
             Some(outage.unwrap_or_else(|| "it is waiting for a leader".into()))
         } else if !replica.is_recovered() {
@@ -225,7 +242,7 @@ impl NodeCondition {
             Phase::Draining
         } else if status.role == raft_store::Role::Learner && !self.is_permanent_learner() {
             Phase::Joining
-        } else if !self.can_serve() {
+        } else if !self.can_serve() || handles.replica.is_diverged() {
             Phase::Recovering
         } else {
             Phase::Serving
@@ -273,6 +290,7 @@ impl NodeCondition {
     /// not ready, but still serves requests that arrive.
     pub fn is_ready(&self) -> bool {
         self.can_serve()
+            && !self.0.handles.replica.is_diverged()
             && self.0.certified.load(Ordering::Relaxed)
             && !self.0.drain_state.is_requested()
     }
@@ -310,6 +328,7 @@ impl NodeCondition {
         // A node that is about to stop must not be chosen for a leadership transfer.
         let healthy = unwrapper.is_healthy()
             && !handles.local.node().is_arbiter()
+            && !handles.replica.is_diverged()
             && handles.local.knows_recent_operations()
             && self.fence_reason().is_none()
             && !self.is_draining()

@@ -39,14 +39,14 @@ impl Progress for NoProgress {
     fn increments(&self, _: usize, _: usize) {}
 }
 
-struct BackupCluster {
-    cluster: TestCluster,
+pub(super) struct BackupCluster {
+    pub(super) cluster: TestCluster,
     identities: Identities,
 }
 
 impl BackupCluster {
     /// Starts one node for each folder name, and waits for the first chain.
-    async fn start(folders: &[&str]) -> Self {
+    pub(super) async fn start(folders: &[&str]) -> Self {
         let mut this =
             Self { cluster: TestCluster::single_node().await, identities: Identities::generate() };
         for (node, folder) in (1..).zip(folders) {
@@ -64,7 +64,7 @@ impl BackupCluster {
         this
     }
 
-    fn configure(&self, node: NodeId, folder: &str) {
+    pub(super) fn configure(&self, node: NodeId, folder: &str) {
         self.configure_for(node, folder, &self.identities.recipients()[0]);
     }
 
@@ -93,7 +93,7 @@ impl BackupCluster {
     }
 
     /// Waits until every change is stored, and every node has the changes since.
-    async fn settle(&self) -> ChainHead {
+    pub(super) async fn settle(&self) -> ChainHead {
         let head = std::sync::OnceLock::new();
         let is_settled = |cluster: &TestCluster| {
             let progress = self.progress().filter(|progress| progress.behind_since.is_none());
@@ -109,12 +109,16 @@ impl BackupCluster {
         *head.get().unwrap()
     }
 
-    async fn create_key(&self, name: &str) -> ChainHead {
+    pub(super) async fn create_key(&self, name: &str) -> ChainHead {
         self.cluster.create_key(name).await;
         self.settle().await
     }
 
-    fn read(&self, folder: &str, selection: Selection) -> Result<LoadedBackup, BackupFailure> {
+    pub(super) fn read(
+        &self,
+        folder: &str,
+        selection: Selection,
+    ) -> Result<LoadedBackup, BackupFailure> {
         let identities = &self.identities;
         let reader = BackupReader {
             identities,
@@ -125,12 +129,12 @@ impl BackupCluster {
         reader.read_destination(&Destination::folder(self.path(folder)))
     }
 
-    fn stored_keys(&self, folder: &str) -> Vec<String> {
+    pub(super) fn stored_keys(&self, folder: &str) -> Vec<String> {
         key_names(&self.read(folder, Selection::default()).unwrap())
     }
 
     /// Returns the subfolders with increments, oldest first.
-    fn chains(&self, folder: &str) -> Vec<PathBuf> {
+    pub(super) fn chains(&self, folder: &str) -> Vec<PathBuf> {
         let is_chain = |path: &PathBuf| ChainName::parse(file_name(path)).is_some();
         list(&self.path(folder)).into_iter().filter(is_chain).collect()
     }

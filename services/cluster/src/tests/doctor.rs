@@ -9,7 +9,7 @@ const DAY: u64 = 24 * 60 * 60 * 1000;
 const RECIPIENT: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
 
 impl TestCluster {
-    async fn finding(&self, id: &str) -> Option<values::Finding> {
+    pub(super) async fn finding(&self, id: &str) -> Option<values::Finding> {
         let context = &mut self.request_context(Action::ShowCluster);
         let status = self.leader().overview.show(context).await.unwrap().value;
         let all = self.leader().doctor.findings(context, &status, Vec::new(), None).await.unwrap();

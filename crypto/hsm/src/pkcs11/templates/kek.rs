@@ -128,7 +128,7 @@ fn common(kek: KekId, limited: bool) -> Vec<Attribute> {
     template
 }
 
-fn label(kek: KekId) -> Vec<u8> {
+pub(crate) fn label(kek: KekId) -> Vec<u8> {
     if let Some(names) = ScratchNames::of_kek(kek) {
         // This is as long as a real label, because some devices truncate labels.
         return format!("{}/kek-{:-<13}", names.node(), kek.0[15]).into_bytes();

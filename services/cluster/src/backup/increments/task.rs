@@ -95,7 +95,8 @@ impl Task<'_> {
             Ok::<_, Error>(current)
         })?;
         // A node that is still replaying its log would extend a chain that has moved on.
-        let Some(current) = current.filter(|_| handles.replica.is_recovered()) else {
+        let may_write = handles.replica.is_recovered() && !handles.replica.is_diverged();
+        let Some(current) = current.filter(|_| may_write) else {
             return Ok(());
         };
         if self.chain.base_index != current.head.base_index {

@@ -235,6 +235,7 @@ impl Log {
         let draining = epochs.iter().filter(|epoch| epoch.state == EpochState::Draining);
         let signed = |member: &Member| (member.node, trust::decode(&member.statement).unwrap());
         ObservedState {
+            is_latest_rejected: false,
             me: FIRST_NODE,
             is_leader: false,
             slot_healthy: true,

@@ -36,6 +36,7 @@ fn epoch(number: u32, state: EpochState, shares: &[u64], acknowledged: &[u64]) -
 fn steady_state() -> ObservedState {
     let statements: BTreeMap<_, _> = (1..=3).map(|node| (NodeId(node), statement(node))).collect();
     ObservedState {
+        is_latest_rejected: false,
         me: ONE,
         is_leader: true,
         slot_healthy: true,

@@ -22,6 +22,12 @@ pub enum WarningKind {
     /// This node has stopped voting and acknowledging Raft entries, because a message from another
     /// member suggests that this node has lost votes or entries.
     Fenced,
+    /// This node's token has returned a wrong result.
+    HsmMismatch,
+    /// This leader cannot continue a KEK rotation, because of a mismatch.
+    KekRewrap,
+    /// This node's copy of a KEK did not unwrap.
+    KekShare,
     LogFile,
     /// This node's TLS certificate lacks some of its host names.
     Names,
@@ -37,6 +43,8 @@ pub enum WarningKind {
     Seal,
     /// This node cannot use a signing token, or no node has one that a linked key needs.
     SigningTokens,
+    /// This node's state differs from another member's.
+    StateDigest,
     Tls,
 }
 
@@ -50,6 +58,9 @@ impl Label for WarningKind {
             Self::BackupFolder,
             Self::Clock,
             Self::Fenced,
+            Self::HsmMismatch,
+            Self::KekRewrap,
+            Self::KekShare,
             Self::LogFile,
             Self::Names,
             Self::NewCluster,
@@ -58,6 +69,7 @@ impl Label for WarningKind {
             Self::Raft,
             Self::Seal,
             Self::SigningTokens,
+            Self::StateDigest,
             Self::Tls,
         ]
         .into_iter()
@@ -70,6 +82,9 @@ impl Label for WarningKind {
             Self::BackupFolder => "backup.folder",
             Self::Clock => "clock",
             Self::Fenced => "doubt",
+            Self::HsmMismatch => "hsm.mismatch",
+            Self::KekRewrap => "kek.rewrap",
+            Self::KekShare => "kek.share",
             Self::LogFile => "log.file",
             Self::Names => "api.names",
             Self::NewCluster => "bootstrap.new_cluster",
@@ -78,6 +93,7 @@ impl Label for WarningKind {
             Self::Raft => "raft",
             Self::Seal => "hsm.seal",
             Self::SigningTokens => "signing_tokens",
+            Self::StateDigest => "state.digest",
             Self::Tls => "tls",
         }
     }
