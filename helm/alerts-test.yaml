@@ -127,6 +127,29 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomHsmUnhealthy",alertstate="firing",instance="n1",job="kms",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomRequestsFail",alertstate="firing",job="kms",severity="critical"}', value: 1}
 
+  - name: wrong results from tokens, and replicas that differ
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_hsm_mismatches_total{job="kms",instance="n1"}', values: "1+0x10"}
+      - {series: 'strongroom_hsm_mismatches_total{job="kms",instance="n2"}', values: "0+0x10"}
+      - {series: 'strongroom_hsm_mismatches_total{job="kms",instance="n3"}', values: "0+0x10"}
+      - {series: 'strongroom_warnings{job="kms",instance="n2",setting="kek.share"}', values: "1+0x10"}
+      - {series: 'strongroom_warnings{job="kms",instance="n1",setting="hsm.mismatch"}', values: "1+0x10"}
+      - {series: 'strongroom_warnings{job="kms",instance="n2",setting="kek.rewrap"}', values: "1+0x10"}
+      - {series: 'strongroom_state_differs{job="kms",instance="n2"}', values: "1+0x10"}
+      - {series: 'strongroom_state_diverged{job="kms",instance="n2"}', values: "0+0x10"}
+      - {series: 'strongroom_state_differs{job="kms",instance="n3"}', values: "1+0x10"}
+      - {series: 'strongroom_state_diverged{job="kms",instance="n3"}', values: "1+0x10"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomHsmMismatch",alertstate="firing",instance="n1",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomHsmMismatch",alertstate="firing",instance="n2",job="kms",setting="kek.share",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomRewrapBlocked",alertstate="firing",instance="n2",job="kms",setting="kek.rewrap",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomStateDiffers",alertstate="firing",instance="n2",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomStateDiverged",alertstate="firing",instance="n3",job="kms",severity="critical"}', value: 1}
+
   - name: a small device, a full and slow disk, and too many connections
     interval: 1m
     input_series:

@@ -53,7 +53,7 @@ groups:
           manual: docs/operating/operations.md#check-the-cluster
 
       - alert: StrongroomSettingBroken
-        expr: strongroom_warnings == 1
+        expr: strongroom_warnings{setting!~"hsm.mismatch|kek.share|kek.rewrap|state.digest"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -119,6 +119,41 @@ groups:
           summary: The HSM slot of {{ $labels.instance }} is unhealthy.
           description: "`strongroom cluster status` shows the HSM error."
           manual: docs/operating/troubleshooting.md#a-failing-hsm-slot
+
+      # `increase` would miss a mismatch from before the first scrape.
+      - alert: StrongroomHsmMismatch
+        expr: strongroom_hsm_mismatches_total > 0 or strongroom_warnings{setting="kek.share"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The token of {{ $labels.instance }} returned a wrong result, or rejected its copy of a KEK.
+          description: "The result was discarded. `strongroom doctor` names the faulty token, which you should replace."
+          manual: docs/operating/mismatches.md#a-token-returned-a-wrong-result
+
+      - alert: StrongroomRewrapBlocked
+        expr: strongroom_warnings{setting="kek.rewrap"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped a KEK rotation after a mismatch."
+          description: "Both KEKs are kept. `strongroom doctor` names the members."
+          manual: docs/operating/mismatches.md#two-tokens-disagree
+
+      - alert: StrongroomStateDiverged
+        expr: strongroom_state_diverged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from that of a majority of the voters.
+          description: "The node only votes and forwards requests. Repair it with `strongroom join --replace`."
+          manual: docs/operating/mismatches.md#repair-a-diverged-node
+
+      - alert: StrongroomStateDiffers
+        expr: strongroom_state_differs == 1 unless strongroom_state_diverged == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from another member's, and neither has a majority.
+          description: Start every voter, and replace no node until one is named.
+          manual: docs/operating/mismatches.md#a-replicas-state-differs
 
       # A node retries every five minutes, so one failed attempt raises nothing.
       - alert: StrongroomSealFailing
