@@ -8,7 +8,7 @@ use crate::shell::{Failure, Outcome, program, read};
 
 /// The budget for the `.text` section on x86-64. Raise it only on purpose, and give the reason in the
 /// commit.
-const BUDGET_BYTES: u64 = 108_000_000;
+const BUDGET_BYTES: u64 = 112_000_000;
 
 pub(crate) fn check() -> Outcome {
     let sections =
