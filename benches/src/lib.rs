@@ -23,6 +23,7 @@ pub mod projection;
 pub mod pykmip;
 pub mod replica;
 pub mod report;
+pub mod rotation;
 pub mod scrape;
 pub mod token;
 pub mod vault;

@@ -26,7 +26,10 @@ fn keys_in_use_reports_its_figures() {
 
 #[test]
 fn against_previous_reports_its_figures() {
-    let figures = ["256 callers on followers, CPU us on the leader: ratio, control"];
+    let figures = [
+        "256 callers on followers, CPU us on the leader: ratio, control",
+        "KEK rotation, SoftHSM: time ratio",
+    ];
     assert_reports(&mut benchmark("against-previous"), &figures);
 }
 

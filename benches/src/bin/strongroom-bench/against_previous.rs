@@ -1,21 +1,25 @@
 //! Compares this build with an earlier release on three nodes each: the latency at light loads, the
-//! CPU time at saturation, and the leader's CPU time for a request that a follower computes.
+//! CPU time at saturation, the leader's CPU time for a request that a follower computes, and the time
+//! of a KEK rotation.
 //!
-//! `BENCH_PREVIOUS` names an optimized binary of 0.4.0. A second cluster of that release shows the
-//! noise. Configure it with `BENCH_SECONDS` (per measurement) and `BENCH_ROUNDS`. With seven rounds or
-//! more, a missed threshold fails the run.
+//! `BENCH_PREVIOUS` names a binary of 0.5.0 with the same Cargo profile. A second cluster of that
+//! release shows the noise. Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS` and
+//! `REWRAP_KEYS`. With seven rounds or more, a missed threshold fails the run.
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use benches::cluster::{computing_nodes, env_or, target};
 use benches::load::{Pacing, RoundResult, Workload};
 use benches::report::{Spread, median_ms, micros_per_request, report_thresholds, server_cpu_us};
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use benches::rotation;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
 use serde_json::{Value, json};
 use wire::{Bytes64, ServeOn};
 
 const FULL_SIZE_ROUNDS: usize = 7;
+const ROTATION_RATIO_MAX: f64 = 3.0;
 
 /// A load, and the figure that is compared. The first node leads.
 struct Case {
@@ -25,8 +29,6 @@ struct Case {
     pacing: Pacing,
     callers: usize,
     figure: fn(&RoundResult) -> f64,
-    /// The highest ratio to the earlier release, or `None` for the noise.
-    ratio_max: Option<f64>,
 }
 
 const ONE_CALLER: Case = Case {
@@ -35,7 +37,6 @@ const ONE_CALLER: Case = Case {
     pacing: Pacing::Closed,
     callers: 1,
     figure: median_ms,
-    ratio_max: None,
 };
 const CASES: [Case; 5] = [
     ONE_CALLER,
@@ -58,7 +59,6 @@ const CASES: [Case; 5] = [
         serve_on: ServeOn::Any,
         callers: 256,
         figure: |round| micros_per_request(round, round.server_cpu[0]),
-        ratio_max: Some(0.4),
         ..ONE_CALLER
     },
 ];
@@ -70,7 +70,7 @@ pub(crate) async fn main() -> ExitCode {
     assert!(previous.is_some() || rounds < FULL_SIZE_ROUNDS, "BENCH_PREVIOUS must name a binary");
     let previous = previous.map_or_else(binary, Into::into);
     let mut clusters = Vec::new();
-    for program in [previous.clone(), previous, binary()] {
+    for program in [previous.clone(), previous.clone(), binary()] {
         let cluster = DevCluster::bootstrap_with(program, &ClusterOptions::three_nodes()).await;
         let _: Value = target(&cluster).post_json("/v1/keys", &json!({"name": "k"})).await;
         clusters.push(cluster);
@@ -92,8 +92,14 @@ pub(crate) async fn main() -> ExitCode {
             [control, new].map(|rounds| Spread::from_ratios(rounds, old, case.figure));
         println!("FIGURE {}: before, now = {before:.2}, {after:.2}", case.name);
         println!("FIGURE {}: ratio, control = {}, {}", case.name, ratio.format(2), noise.format(2));
-        let ratio_max = case.ratio_max.unwrap_or_else(|| noise.max.max(noise.min.recip()));
-        thresholds.push((case.name, ratio.median <= ratio_max));
+        thresholds.push((case.name, ratio.median <= noise.max.max(noise.min.recip())));
+    }
+    drop(clusters);
+    for (name, hsm) in
+        [("KEK rotation, embedded", Hsm::Embedded), ("KEK rotation, SoftHSM", Hsm::SoftHsm)]
+    {
+        let ratio = compare_rotations(name, hsm, &previous, rounds).await;
+        thresholds.push((name, ratio.median <= ROTATION_RATIO_MAX));
     }
     report_thresholds(&thresholds, rounds >= FULL_SIZE_ROUNDS)
 }
@@ -104,4 +110,27 @@ async fn measure(cluster: &DevCluster, case: &Case) -> RoundResult {
         Workload::same(&target, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
     target.drive(&load, case.pacing, case.callers, duration).await
+}
+
+/// Returns this build's time to rewrap all keys, relative to the earlier release's.
+async fn compare_rotations(name: &str, hsm: Hsm, previous: &Path, rounds: usize) -> Spread {
+    let options = ClusterOptions { hsm, ..ClusterOptions::three_nodes() };
+    let mut clusters = Vec::new();
+    for program in [previous.to_owned(), binary()] {
+        let cluster = DevCluster::bootstrap_with(program, &options).await;
+        rotation::prepare(&cluster, env_or("REWRAP_KEYS", 3_000)).await;
+        clusters.push(cluster);
+    }
+    let mut rates = [Vec::new(), Vec::new()];
+    for round in 0..rounds {
+        eprintln!("{name}: round {} of {rounds}", round + 1);
+        for subject in [round % 2, 1 - round % 2] {
+            rates[subject].push(rotation::rate(&clusters[subject]).await);
+        }
+    }
+    let ratio = Spread::of(rates[0].iter().zip(&rates[1]).map(|(before, after)| before / after));
+    let [before, after] = rates.map(|rates| Spread::of(rates).median);
+    println!("FIGURE {name}: keys/s before, now = {before:.0}, {after:.0}");
+    println!("FIGURE {name}: time ratio = {}", ratio.format(2));
+    ratio
 }

@@ -7,18 +7,17 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use benches::cluster::env_or;
 use benches::report::Spread;
+use benches::rotation;
 use benches::token::{BenchToken, WrappedBlob, open, put_kek, run_phase, run_rate_phase, seal};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use chaos_tests::joining_node::NodeFiles;
 use crypto::{GcmCiphertext, SecretBytes};
 use hsm::{KekId, RewrapRequest, WrappedKey};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-use wire::{CreateKey, KekState, Patch, SettingsPatch};
 
 /// A node's default number of HSM worker threads.
 const WORKERS: usize = 4;
@@ -27,7 +26,6 @@ const KEYS_PER_CALL: usize = 64;
 const CONCURRENT_CALLS: usize = 8;
 const OLD_KEK: KekId = KekId([1; 16]);
 const NEW_KEK: KekId = KekId([2; 16]);
-const ROTATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main]
 pub(crate) async fn main() {
@@ -44,16 +42,14 @@ pub(crate) async fn main() {
     for (hsm_name, kind) in [("embedded", Hsm::Embedded), ("SoftHSM", Hsm::SoftHsm)] {
         let options = ClusterOptions { nodes: 1, hsm: kind, ..ClusterOptions::default() };
         let cluster = DevCluster::start(&options).await;
-        create(&cluster, keys).await;
-        let unlimited = SettingsPatch { rewrap_rate: Patch::Set(0), ..SettingsPatch::default() };
-        cluster.client().update_settings(&unlimited).await.expect("the limit is off");
+        rotation::prepare(&cluster, keys).await;
         let node_files = NodeFiles::create(&cluster.folder().join("raw"), "raw", kind);
         run_phase(&node_files, "prepare");
         let mut raw_rates = Vec::new();
         let mut ours = Vec::new();
         for round in 1..=rounds {
             raw_rates.push(run_rate_phase(&node_files, "raw"));
-            ours.push(rotate(&cluster).await);
+            ours.push(rotation::rate(&cluster).await);
             println!(
                 "{hsm_name}, round {round} of {rounds}: raw {:.0}/s, re-wrapped {:.0}/s",
                 raw_rates[round - 1],
@@ -65,73 +61,6 @@ pub(crate) async fn main() {
         println!("FIGURE {hsm_name}: decrypt and encrypt, raw = {raw:.0}/s");
         println!("FIGURE {hsm_name}: re-wrapped = {ours:.0}/s");
         println!("FIGURE {hsm_name}: of raw = {:.2}", ours / raw);
-    }
-}
-
-#[expect(clippy::cast_precision_loss, reason = "a count of blobs is far below 2^52")]
-fn float(count: u64) -> f64 {
-    count as f64
-}
-
-async fn create(cluster: &DevCluster, keys: usize) {
-    let next = Arc::new(AtomicUsize::new(0));
-    let mut callers = JoinSet::new();
-    for _ in 0..32 {
-        // Use a client that sends no idempotency keys, because the server allows each principal
-        // only 10,000 per day and this loop may send more requests.
-        let client = cluster.direct(0);
-        let next = Arc::clone(&next);
-        callers.spawn(async move {
-            loop {
-                let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= keys {
-                    return;
-                }
-                let body = CreateKey { name: format!("k{number}"), ..CreateKey::default() };
-                client.create_key(&body).await.expect("creation succeeds");
-            }
-        });
-    }
-    callers.join_all().await;
-}
-
-/// Rotates the KEK and returns the keys rewrapped per second, timed from the first observed
-/// progress.
-async fn rotate(cluster: &DevCluster) -> f64 {
-    let client = cluster.client();
-    let before = client.cluster().await.expect("the node responds").kek.epoch;
-    client.rotate_kek().await.expect("a rotation begins");
-    let deadline = Instant::now() + ROTATION_TIMEOUT;
-    let mut first = None;
-    loop {
-        let kek = client.cluster().await.expect("the node responds").kek;
-        let now = Instant::now();
-        assert!(now < deadline, "the rewrap timed out: {kek:?}");
-        if kek.epoch > before && kek.rewrapped > 0 {
-            let (started_at, initial_count) = *first.get_or_insert((now, kek.rewrapped));
-            if kek.rewrapped == kek.total {
-                let moved = kek.total - initial_count;
-                assert!(moved * 2 > kek.total, "too few keys to measure a rate: {}", kek.total);
-                await_retirement(cluster).await;
-                return float(moved) / (now - started_at).as_secs_f64();
-            }
-        }
-        sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// Waits until the old KEK is retired, so that the cleanup does not affect the next measurement.
-async fn await_retirement(cluster: &DevCluster) {
-    let deadline = Instant::now() + ROTATION_TIMEOUT;
-    loop {
-        let outgoing = cluster.status().await.kek.outgoing;
-        let is_retired =
-            outgoing.iter().all(|one| one.state == KekState::Retired && one.held_by.is_empty());
-        if is_retired {
-            return;
-        }
-        assert!(Instant::now() < deadline, "the old KEK was not retired in time: {outgoing:?}");
-        sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -186,7 +115,8 @@ async fn embedded_rate(
         });
     }
     tasks.join_all().await;
-    let rate = float((calls * KEYS_PER_CALL) as u64) / started_at.elapsed().as_secs_f64();
+    let rate = f64::from(u32::try_from(calls * KEYS_PER_CALL).expect("the count fits"))
+        / started_at.elapsed().as_secs_f64();
     slot.close().await;
     rate
 }
