@@ -491,6 +491,12 @@ fn linked_keys_match_golden_files() {
 }
 
 #[test]
+fn second_copies_for_kits_match_golden_files() {
+    let files = ["commands-kits.txt", "leaves-kits.txt", "records-kits.txt"];
+    compare_audited(super::kits::history(), files);
+}
+
+#[test]
 fn approvals_match_golden_files() {
     let files = ["commands-approvals.txt", "leaves-approvals.txt", "records-approvals.txt"];
     compare_audited(super::approvals::history(), files);

@@ -1,11 +1,15 @@
 //! Tests of recovery kits (offline keys for disaster recovery) and of the KEK copies wrapped for
 //! them.
 
-use model_types::{Epoch, KitId, Lineage, NodeId};
+use model_types::{Epoch, KitId, Lineage, Minting, NodeId};
 
+use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
-use crate::{Change, DropKit, Receipt, RetireEpoch, SwitchFormat, view};
+use crate::{
+    BeginAccess, Change, Command, DropKit, FORMAT_7, FORMAT_8, ProposeTwiceEscrowedEpoch, Receipt,
+    Reject, RetireEpoch, SwitchFormat, view,
+};
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
@@ -98,4 +102,42 @@ fn escrow_is_deleted_when_an_epoch_ends() {
     ]);
     assert!(escrowed(&replica, 3).is_empty());
     assert_eq!(escrowed(&replica, 4), [KitId(id(40))]);
+}
+
+fn propose_twice_escrowed(epoch: u32, second_bytes: usize) -> Change {
+    let escrow = [(KitId(id(40)), (vec![1; 384], vec![2; second_bytes]))].into();
+    Change::from(ProposeTwiceEscrowedEpoch { epoch: new_epoch(epoch, &ALL), escrow })
+}
+
+fn with_kit_in_format(format: u16) -> Replica {
+    let mut replica = audited();
+    replica.expect_ok(SwitchFormat { to: format });
+    replica.expect_ok(BeginAccess { minting: Minting::Open });
+    replica.expect_ok(kit(40, |_| {}));
+    replica
+}
+
+/// Proposes a KEK with two copies for a kit, for the golden files.
+pub(super) fn history() -> (Replica, Vec<Command>) {
+    let mut replica = with_kit_in_format(FORMAT_8);
+    let command = replica.command(propose_twice_escrowed(2, 384));
+    replica.run(&command).unwrap();
+    (replica, vec![command])
+}
+
+#[test]
+fn a_second_copy_needs_format_8_and_is_deleted_with_the_first() {
+    let rejection = with_kit_in_format(FORMAT_7).expect_rejection(propose_twice_escrowed(2, 384));
+    assert_eq!(rejection, Reject::NeedsFormat { needed: 8, current: 7 });
+
+    let (mut replica, _) = history();
+    let copies = |replica: &Replica, epoch| {
+        view::escrow_copies(&replica.records, Epoch(epoch), KitId(id(40))).unwrap()
+    };
+    assert_eq!(copies(&replica, 2), [vec![1; 384], vec![2; 384]]);
+    let too_long = replica.expect_rejection(propose_twice_escrowed(3, 10_000)).to_string();
+    assert!(too_long.contains("KEK share has 10000 bytes"), "{too_long}");
+    replica.expect_ok(propose_twice_escrowed(3, 384));
+    assert!(copies(&replica, 2).is_empty(), "the epoch was abandoned");
+    assert_eq!(copies(&replica, 3).len(), 2);
 }
