@@ -134,6 +134,7 @@ tests:
       - {series: 'strongroom_hsm_mismatches_total{job="kms",instance="n2"}', values: "0+0x10"}
       - {series: 'strongroom_hsm_mismatches_total{job="kms",instance="n3"}', values: "0+0x10"}
       - {series: 'strongroom_warnings{job="kms",instance="n2",setting="kek.share"}', values: "1+0x10"}
+      - {series: 'strongroom_warnings{job="kms",instance="n3",setting="kek.dispute"}', values: "1+0x10"}
       - {series: 'strongroom_warnings{job="kms",instance="n1",setting="hsm.mismatch"}', values: "1+0x10"}
       - {series: 'strongroom_warnings{job="kms",instance="n2",setting="kek.rewrap"}', values: "1+0x10"}
       - {series: 'strongroom_state_differs{job="kms",instance="n2"}', values: "1+0x10"}
@@ -146,6 +147,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomHsmMismatch",alertstate="firing",instance="n1",job="kms",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomHsmMismatch",alertstate="firing",instance="n2",job="kms",setting="kek.share",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomHsmMismatch",alertstate="firing",instance="n3",job="kms",setting="kek.dispute",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomRewrapBlocked",alertstate="firing",instance="n2",job="kms",setting="kek.rewrap",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomStateDiffers",alertstate="firing",instance="n2",job="kms",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomStateDiverged",alertstate="firing",instance="n3",job="kms",severity="critical"}', value: 1}

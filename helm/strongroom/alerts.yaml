@@ -53,7 +53,7 @@ groups:
           manual: docs/operating/operations.md#check-the-cluster
 
       - alert: StrongroomSettingBroken
-        expr: strongroom_warnings{setting!~"hsm.mismatch|kek.share|kek.rewrap|state.digest"} == 1
+        expr: strongroom_warnings{setting!~"hsm.mismatch|kek.dispute|kek.share|kek.rewrap|state.digest"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -122,7 +122,7 @@ groups:
 
       # `increase` would miss a mismatch from before the first scrape.
       - alert: StrongroomHsmMismatch
-        expr: strongroom_hsm_mismatches_total > 0 or strongroom_warnings{setting="kek.share"} == 1
+        expr: strongroom_hsm_mismatches_total > 0 or strongroom_warnings{setting=~"kek.dispute|kek.share"} == 1
         labels: {severity: critical}
         annotations:
           summary: The token of {{ $labels.instance }} returned a wrong result, or rejected its copy of a KEK.

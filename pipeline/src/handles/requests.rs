@@ -158,8 +158,8 @@ impl CallerRequests {
         request: &RequestContext,
     ) -> Result<Permit<V>, Error> {
         if self.local.replica().is_diverged() {
-            let message = "this node's state differs from the cluster's: use another node";
-            return Err(Error::WrongState(message.into()));
+            // Clients try another node after this error.
+            return Err(Error::NotLeader { leader: None });
         }
         let decide = |view: &View<'_>| {
             self.decide_on(V::RULES, view, &mut request.clone(), &[], &mut |_| Ok(()))

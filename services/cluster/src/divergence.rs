@@ -15,7 +15,7 @@ use crate::handles::Handles;
 use crate::lock::lock;
 use crate::metrics::{STATE_COMPARED, STATE_DIFFERS, STATE_DIVERGED};
 use crate::peer::client::PeerClient;
-use crate::protocol::PeerRpc;
+use crate::protocol::{DigestReport, PeerRpc};
 use crate::status::condition::{WarningKind, Warnings};
 use crate::status::poller::BROADCAST_TIMEOUT;
 
@@ -50,6 +50,7 @@ pub(crate) struct DivergenceMonitor {
 
 impl DivergenceMonitor {
     pub(crate) async fn run(self) {
+        STATE_COMPARED.set(0.0);
         self.publish(&Verdict::Unknown);
         loop {
             self.compare().await;
@@ -60,8 +61,13 @@ impl DivergenceMonitor {
     async fn compare(&self) {
         let replica = &self.handles.replica;
         let me = self.handles.local.node_id();
-        let others = self.peer_client.broadcast_rpc(|| PeerRpc::Digests, BROADCAST_TIMEOUT).await;
-        let digests = others.into_iter().chain([(me, replica.digests())]).collect();
+        let mut reports: Vec<(NodeId, DigestReport)> =
+            self.peer_client.broadcast_rpc(|| PeerRpc::Digests, BROADCAST_TIMEOUT).await;
+        reports.push((me, DigestReport::of(replica)));
+        for (node, _) in reports.iter().filter(|(_, report)| report.is_diverged) {
+            lock(&self.diverged.0).entry(*node).or_insert_with(|| replica.applied_index());
+        }
+        let digests = reports.into_iter().map(|(node, report)| (node, report.digests)).collect();
         let comparison = Comparison { digests, voters: replica.status().voters };
         for node in comparison.digests.keys().copied() {
             let verdict = comparison.verdict(node);

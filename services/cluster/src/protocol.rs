@@ -33,6 +33,6 @@ pub(crate) use message::{MemberRequest, MemberResponse, unexpected_response};
 pub use node::{NodeRecovery, NodeStatus, Phase, Role};
 pub use rpc::RPC_PREFIX;
 pub(crate) use rpc::{
-    ConditionRpc, NodeFacts, PeerRpc, RewrapCheck, ScalingRpc, TakeoverRpc, decode_response,
-    encode_response,
+    ConditionRpc, DigestReport, NodeFacts, PeerRpc, RewrapCheck, ScalingRpc, TakeoverRpc,
+    decode_response, encode_response,
 };

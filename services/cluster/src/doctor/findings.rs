@@ -96,14 +96,17 @@ fn member_warning(name: &str, line: &str) -> Finding {
         let message = format!("Do not stop {name} before you repair its seal: {cause}.");
         return serious("seal", &message, &PROBE_HSM.replace("probe", "reseal"));
     }
-    for (kind, id, fix) in [
-        (WarningKind::HsmMismatch, "hsm_mismatch", PROBE_HSM),
-        (WarningKind::KekShare, "hsm_mismatch", PROBE_HSM),
-        (WarningKind::KekRewrap, "rewrap_blocked", STATUS),
-        (WarningKind::StateDigest, "state_mismatch", STATUS),
+    for (kind, id) in [
+        (WarningKind::HsmMismatch, "hsm_mismatch"),
+        (WarningKind::KekDispute, "hsm_mismatch"),
+        (WarningKind::KekShare, "hsm_mismatch"),
+        (WarningKind::KekRewrap, "rewrap_blocked"),
+        (WarningKind::StateDigest, "state_mismatch"),
     ] {
         if let Some(cause) = cause(kind) {
-            return serious(id, &format!("Node {name} reports that {cause}."), fix);
+            let message =
+                format!("Node {name} reports that {cause}. Follow docs/operating/mismatches.md.");
+            return serious(id, &message, STATUS);
         }
     }
     let id =

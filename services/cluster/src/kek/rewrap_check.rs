@@ -44,6 +44,8 @@ pub(crate) struct RewrapChecker {
     /// The member that responded last. It is asked first, so that a silent one delays few checks.
     last_responder: Mutex<Option<NodeId>>,
     silence: Mutex<Option<Silence>>,
+    /// The member that the `kek.dispute` warning names.
+    disputing_member: Mutex<Option<NodeId>>,
 }
 
 /// A period in which no member has responded to this leader.
@@ -103,6 +105,7 @@ impl RewrapChecker {
             warnings,
             last_responder: Mutex::default(),
             silence: Mutex::default(),
+            disputing_member: Mutex::default(),
         })
     }
 
@@ -145,17 +148,27 @@ impl RewrapChecker {
             Outcome::Disputed(node) => {
                 let other = self.handles.local.node_label(node);
                 let own = self.handles.local.node_label(self.handles.local.node_id());
+                // A retry can succeed if the fault comes and goes, so this warning outlasts the block.
+                *lock(&self.disputing_member) = Some(node);
+                let dispute = format!(
+                    "the tokens of {own} and {other} have disagreed, so one of them is faulty"
+                );
+                self.warnings.report(WarningKind::KekDispute, Err(dispute));
                 return Err(self.block(format!(
                     "the tokens of {own} and {other} disagree about a rewrapped key, so both KEKs are \
                      kept. Start a third member that holds both, or repair the faulty token"
                 )));
             }
             Outcome::CheckerOutvoted(node) => {
+                if lock(&self.disputing_member).take_if(|member| *member == node).is_some() {
+                    self.warnings.report(WarningKind::KekDispute, Ok::<_, &str>(()));
+                }
                 if let Err(error) = self.peer_client.rpc::<()>(node, &PeerRpc::SuspendToken).await {
                     tracing::warn!(%error, "cannot tell a member that its token is faulty");
                 }
             }
             Outcome::LeaderOutvoted => {
+                self.warnings.report(WarningKind::KekDispute, Ok::<_, &str>(()));
                 self.slot.suspend();
                 return Err(Error::HsmUnavailable);
             }
@@ -249,7 +262,8 @@ impl RewrapChecker {
         if read_disputes(&disputes)?.contains(&hex::encode(from.kek.0)) {
             return Err(self.block(format!(
                 "its token has disagreed with another about a key of epoch {}, as {} records, and no \
-                 other member checks the rewrap. Both KEKs are kept: start a member that holds both",
+                 other member checks the rewrap. Both KEKs are kept until a member that holds both is \
+                 running, or you have found the faulty token",
                 from.epoch,
                 disputes.path().display()
             )));

@@ -18,8 +18,8 @@ use crate::membership::joining::{AdmissionHandler, JoinHandler};
 use crate::peer::discovery::AddressDiscovery;
 use crate::peer::reporter::{MemberReport, MemberReporter};
 use crate::protocol::{
-    ConditionRpc, MESSAGE_PREFIX, MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX, ScalingRpc,
-    encode_response,
+    ConditionRpc, DigestReport, MESSAGE_PREFIX, MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX,
+    ScalingRpc, encode_response,
 };
 use crate::purge::PurgeService;
 use crate::status::condition::NodeCondition;
@@ -172,7 +172,7 @@ impl PeerHandler {
             PeerRpc::RejectShare(epoch) => {
                 encode_response(self.reporter.record_rejected_share(from, epoch))
             }
-            PeerRpc::Digests => encode_response(Ok(self.handles.replica.digests())),
+            PeerRpc::Digests => encode_response(Ok(DigestReport::of(&self.handles.replica))),
             PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })

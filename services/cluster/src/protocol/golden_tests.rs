@@ -55,7 +55,7 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<Vec<bool>>>("rpc.check_rewrap.response");
     suite.message::<RpcResponse<()>>("rpc.suspend_token.response");
     suite.message::<RpcResponse<()>>("rpc.reject_share.response");
-    suite.message::<RpcResponse<raft_store::Digests>>("rpc.digests.response");
+    suite.message::<RpcResponse<super::DigestReport>>("rpc.digests.response");
 
     // Messages carry operator-signed documents as opaque bytes, so the message samples do not test
     // their encoding. Check two document types here; the golden files of the `model` crate check

@@ -5,6 +5,7 @@
 
 use model_types::{Epoch, KekId, NodeId, Revision, TokenId};
 use pipeline::Error;
+use raft_store::Replica;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use trust::{AdmissionGrant, OperatorsLink};
@@ -46,8 +47,22 @@ pub(crate) enum PeerRpc {
     SuspendToken,
     /// Tells the leader that the sender's copy of this epoch's KEK does not unwrap.
     RejectShare(Epoch),
-    /// Requests the digests of the receiver's state at recent log indexes.
+    /// Requests a [`DigestReport`].
     Digests,
+}
+
+/// The digests of a member's state at recent log indexes.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct DigestReport {
+    pub(crate) digests: raft_store::Digests,
+    /// Whether the member has ever diverged. Its digests agree again once its wrong record is deleted.
+    pub(crate) is_diverged: bool,
+}
+
+impl DigestReport {
+    pub(crate) fn of(replica: &Replica) -> Self {
+        Self { digests: replica.digests(), is_diverged: replica.is_diverged() }
+    }
 }
 
 /// Keys that the leader has rewrapped from one KEK to another, but not proposed yet.

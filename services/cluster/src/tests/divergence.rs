@@ -70,7 +70,7 @@ async fn a_changed_replica_is_named_only_by_a_majority_and_then_only_votes() {
     let context = cluster.request_context(Action::MakeBackup);
     let recipient = crypto::backup::Identities::generate().recipients()[0].to_string();
     let download = node.backups.stream(&context, &[recipient], None).await;
-    assert!(matches!(download, Err(Error::WrongState(_))), "{download:?}");
+    assert!(matches!(download, Err(Error::NotLeader { .. })), "{download:?}");
 
     // If it is made the leader, it hands over.
     let term = cluster.leader().replica().status().term;
@@ -131,6 +131,21 @@ async fn a_backup_from_a_changed_replica_is_replaced() {
     backups.begin(backup::BackupReason::Schedule).unwrap();
     test.cluster.wait_until("the attempt has ended", |_| !backups.status().running).await;
     assert!(backups.status().failed.unwrap().1.contains("state differs"));
+    test.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_diverged_writer_is_replaced_although_its_digests_agree_again() {
+    LongWait::set_divisor(25.try_into().unwrap());
+    let test = BackupCluster::start(&["a", "b", "c"]).await;
+    let writer = |cluster: &TestCluster| {
+        let progress = cluster.try_leader()?.replica().read(|view| view::backup_progress(view));
+        Some(progress.unwrap()?.head?.writer)
+    };
+    let diverged = writer(&test.cluster).unwrap();
+    test.cluster.nodes[&diverged.0].replica().mark_diverged(1).unwrap();
+    let is_replaced = |cluster: &TestCluster| writer(cluster).is_some_and(|node| node != diverged);
+    test.cluster.wait_until("a healthy member writes the backup", is_replaced).await;
     test.cluster.stop().await;
 }
 

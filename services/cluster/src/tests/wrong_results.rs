@@ -362,7 +362,10 @@ async fn one_of_three_is_outvoted(corruption: fn(hsm::KekId) -> Corruption, is_l
     cluster.wait_until("the token is unhealthy", |it| !it.health(faulty.0).hsm_healthy).await;
     assert_eq!(cluster.material_on(third).await, material);
     let mut others = [leader, follower, third].into_iter().filter(|node| *node != faulty);
-    assert!(others.all(|node| !cluster.warnings_of(node).contains("hsm.mismatch")));
+    assert!(others.all(|node| {
+        let warnings = cluster.warnings_of(node);
+        !warnings.contains("hsm.mismatch") && !warnings.contains("kek.dispute")
+    }));
     cluster.stop().await;
 }
 
@@ -379,6 +382,23 @@ async fn a_leader_that_finds_every_key_damaged_is_outvoted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_changes_every_key_is_outvoted() {
     one_of_three_is_outvoted(Corruption::EveryKeyUnder, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dispute_is_still_reported_after_a_retry_succeeds() {
+    let mut cluster = TestCluster::single_node().await;
+    let second = cluster.admit("n2").await;
+    cluster.wait_until("two hold one KEK", |cluster| cluster.is_steady(2)).await;
+    let old = cluster.active_epoch();
+    cluster.wrong_results(second).set(Corruption::EveryKeyUnder(hsm::KekId(old.kek.0)));
+    cluster.start_rotation().await;
+    cluster.until_warned(NodeId(1), "disagree about a rewrapped key").await;
+    cluster.wrong_results(second).clear();
+    cluster.wait_until("the old KEK is retired", |it| it.is_retired(&old)).await;
+    assert!(cluster.finding("rewrap_blocked").await.is_none());
+    let finding = cluster.finding("hsm_mismatch").await.unwrap().message;
+    assert!(finding.contains("tokens of n1") && finding.contains("and n2"), "{finding}");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -26,6 +26,8 @@ pub enum WarningKind {
     HsmMismatch,
     /// This leader cannot continue a KEK rotation, because of a mismatch.
     KekRewrap,
+    /// This node's token and another have disagreed, and no third one has shown which is wrong.
+    KekDispute,
     /// This node's copy of a KEK did not unwrap.
     KekShare,
     LogFile,
@@ -60,6 +62,7 @@ impl Label for WarningKind {
             Self::Fenced,
             Self::HsmMismatch,
             Self::KekRewrap,
+            Self::KekDispute,
             Self::KekShare,
             Self::LogFile,
             Self::Names,
@@ -84,6 +87,7 @@ impl Label for WarningKind {
             Self::Fenced => "doubt",
             Self::HsmMismatch => "hsm.mismatch",
             Self::KekRewrap => "kek.rewrap",
+            Self::KekDispute => "kek.dispute",
             Self::KekShare => "kek.share",
             Self::LogFile => "log.file",
             Self::Names => "api.names",
