@@ -77,11 +77,29 @@ impl CheckedSession<'_> {
 
     /// Wraps and unwraps a key of zeros and a key of ones, which exposes any stuck bit.
     pub(crate) fn self_test(&mut self, kek: KekId) -> Result<(), Fault> {
-        for byte in [0x00, 0xff] {
-            let pattern = SecretBytes::from_zeroizing(vec![byte; 32].into());
-            self.wrap(kek, &pattern, b"strongroom.self-test")?;
+        let tested = self.session.random(16).and_then(|_| {
+            [0x00, 0xff].into_iter().try_for_each(|byte| {
+                let pattern = SecretBytes::from_zeroizing(vec![byte; 32].into());
+                self.wrap(kek, &pattern, b"strongroom.self-test").map(drop)
+            })
+        });
+        match tested {
+            // A token that repeats IVs may only unwrap.
+            Err(Fault::Permanent(HsmError::Refused(_))) => Ok(()),
+            tested => tested,
         }
-        Ok(())
+    }
+
+    /// Replaces a failed check with the device's error if the device cannot sign either. Devices use
+    /// the same error codes for a wrong ciphertext and for an outage.
+    pub(crate) fn rule_out_outage(&mut self, fault: Fault) -> Fault {
+        if matches!(fault, Fault::Mismatch(_) | Fault::Permanent(HsmError::BadShare(_)))
+            && let Ok(name) = self.known_keys.node()
+            && let Err(outage) = self.session.sign(&name, b"strongroom.self-test")
+        {
+            return outage;
+        }
+        fault
     }
 
     /// Generates a KEK, and checks its canary and a copy that is wrapped to this node. The copies
@@ -126,13 +144,18 @@ impl CheckedSession<'_> {
         }
     }
 
+    /// Returns one result, or `None` if the wrapped key is corrupt. A single error is no wrong result,
+    /// so a failed decryption is repeated.
     fn unwrap_once(
         &mut self,
         kek: KekId,
         sealed: &GcmCiphertext,
         aad: &[u8],
     ) -> Result<Option<SecretBytes>, Fault> {
-        let unwrapped = self.session.unwrap(kek, sealed, aad);
+        let unwrapped = match self.session.unwrap(kek, sealed, aad) {
+            Err(Fault::DecryptFailed(_)) => self.session.unwrap(kek, sealed, aad),
+            first => first,
+        };
         match unwrapped.map_err(|fault| self.known_keys.diagnose(self.session, kek, fault)) {
             Err(Fault::Permanent(HsmError::Integrity)) => Ok(None),
             result => result.map(Some),

@@ -16,6 +16,8 @@ const ATTEMPTS: usize = 3;
 /// How long a token stays suspended after its last failure. Each further suspension doubles this.
 const SUSPENSION: Duration = Duration::from_secs(10);
 const DOUBLINGS_MAX: u32 = 8;
+/// How often a token without a wrong result repeats its self-test.
+const SELF_TEST_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The wrong results of a token since it was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +35,8 @@ pub(crate) struct MismatchTracker {
 
 #[derive(Default)]
 struct Suspicion {
+    /// When the token last passed its self-test.
+    passed_at: Option<Instant>,
     /// Until this time, the health check includes a self-test.
     tested_until: Option<Instant>,
     /// The end and the cause of the last suspension.
@@ -76,8 +80,17 @@ impl MismatchTracker {
         lock(&self.state).tested_until = Some(Instant::now() + SUSPENSION);
     }
 
+    /// A restart forgets a suspension, so the first self-test is due at once.
+    pub(crate) fn is_self_test_due(&self) -> bool {
+        lock(&self.state).passed_at.is_none_or(|at| at.elapsed() >= SELF_TEST_INTERVAL)
+    }
+
+    pub(crate) fn self_test_passed(&self) {
+        lock(&self.state).passed_at = Some(Instant::now());
+    }
+
     /// A suspended token is tested all the time, so it stays suspended while its fault lasts.
-    pub(crate) fn needs_self_test(&self) -> bool {
+    pub(crate) fn is_suspected(&self) -> bool {
         let now = Instant::now();
         let state = lock(&self.state);
         state.cause(now).is_some() || state.tested_until.is_some_and(|until| now < until)

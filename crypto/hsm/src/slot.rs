@@ -37,6 +37,8 @@ pub struct Slot {
     mismatches: Arc<MismatchTracker>,
     /// An extra note appended to the device profile that `status` shows.
     remark: Option<&'static str>,
+    /// The time limit of a call.
+    deadline: Duration,
 }
 
 /// A wrapped key to rewrap under another KEK, with its new AAD.
@@ -73,7 +75,13 @@ impl Slot {
         let mismatches = Arc::new(MismatchTracker::default());
         let pool =
             WorkerPool::start(hsm, Arc::clone(&known_keys), Arc::clone(&mismatches), options);
-        Self { pool: Arc::new(pool), known_keys, mismatches, remark: None }
+        Self {
+            deadline: pool.deadline(),
+            pool: Arc::new(pool),
+            known_keys,
+            mismatches,
+            remark: None,
+        }
     }
 
     /// Appends a note to the description of the HSM that [`Slot::info`] returns.
@@ -116,9 +124,9 @@ impl Slot {
     pub fn sign_blocking(&self, message: &[u8]) -> Result<Vec<u8>, HsmError> {
         let name = self.known_keys.node()?;
         let message = message.to_vec();
-        let timeout = self.pool.deadline();
-        self.pool
-            .call_blocking(Operation::Sign, timeout, move |session| session.sign(&name, &message))
+        self.pool.call_blocking(Operation::Sign, self.deadline, move |session| {
+            session.sign(&name, &message)
+        })
     }
 
     /// Generates a KEK inside the HSM, wraps it to each recipient's RSA public key, and destroys
@@ -234,21 +242,23 @@ impl Slot {
         to: KekId,
         requests: Vec<RewrapRequest>,
     ) -> Result<Vec<Option<GcmCiphertext>>, HsmError> {
-        self.call_with_kek(Operation::Rewrap, to, move |session| {
-            let rewrap = |RewrapRequest { wrapped, new_aad }: &RewrapRequest| {
-                session.unwrap(wrapped)?.map(|key| session.wrap(to, &key, new_aad)).transpose()
-            };
-            requests.iter().map(rewrap).collect()
-        })
-        .await
+        self.for_keys(requests.len())
+            .call_with_kek(Operation::Rewrap, to, move |session| {
+                let rewrap = |RewrapRequest { wrapped, new_aad }: &RewrapRequest| {
+                    session.unwrap(wrapped)?.map(|key| session.wrap(to, &key, new_aad)).transpose()
+                };
+                requests.iter().map(rewrap).collect()
+            })
+            .await
     }
 
     /// Returns whether each pair of wrapped keys is intact and holds the same key.
     pub async fn compare(&self, pairs: Vec<[WrappedKey; 2]>) -> Result<Vec<bool>, HsmError> {
-        self.call_checked(Operation::Compare, move |session| {
-            pairs.iter().map(|pair| session.are_equal(pair)).collect()
-        })
-        .await
+        self.for_keys(pairs.len())
+            .call_checked(Operation::Compare, move |session| {
+                pairs.iter().map(|pair| session.are_equal(pair)).collect()
+            })
+            .await
     }
 
     /// Random bytes from the token.
@@ -270,6 +280,13 @@ impl Slot {
     /// Subscribes to the token's wrong results. The value is `None` until the first one.
     pub fn mismatches(&self) -> watch::Receiver<Option<Mismatches>> {
         self.mismatches.subscribe()
+    }
+
+    /// Tests the token for stuck bits, which it cannot notice in the keys that it unwraps.
+    pub async fn self_test(&self, kek: KekId) -> Result<(), HsmError> {
+        self.for_keys(2)
+            .call_checked(Operation::Canary, move |session| session.self_test(kek))
+            .await
     }
 
     /// Makes the next health checks more thorough, because another token disagrees with this one.
@@ -310,12 +327,18 @@ impl Slot {
         }
     }
 
+    /// Returns a handle whose calls may take the configured deadline for each of `count` keys.
+    fn for_keys(&self, count: usize) -> Self {
+        let count = u32::try_from(count).unwrap_or(u32::MAX).max(1);
+        Self { deadline: self.deadline.saturating_mul(count), ..self.clone() }
+    }
+
     async fn call<T: Send + 'static>(
         &self,
         operation: Operation,
         attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, HsmError> {
-        self.pool.call(operation, self.pool.deadline(), attempt).await
+        self.pool.call(operation, self.deadline, attempt).await
     }
 
     /// Makes a call, and repeats it if its result fails a check.
@@ -329,21 +352,28 @@ impl Slot {
         self.call(operation, move |session| {
             mismatches.check_not_suspended()?;
             let mut checked = CheckedSession { session, known_keys: &known_keys };
-            mismatches.retry(|| attempt(&mut checked))
+            mismatches
+                .retry(|| attempt(&mut checked).map_err(|fault| checked.rule_out_outage(fault)))
         })
         .await
     }
 
-    /// Like [`Self::call_checked`], but also checks the canary of `kek` afterwards.
+    /// Like [`Self::call_checked`], but afterwards also checks the canary of `kek`, and runs the
+    /// self-test if it is due.
     async fn call_with_kek<T: Send + 'static>(
         &self,
         operation: Operation,
         kek: KekId,
         mut attempt: impl FnMut(&mut CheckedSession<'_>) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, HsmError> {
+        let mismatches = Arc::clone(&self.mismatches);
         self.call_checked(operation, move |session| {
             let result = attempt(session)?;
             session.check_canary(kek)?;
+            if mismatches.is_self_test_due() {
+                session.self_test(kek)?;
+                mismatches.self_test_passed();
+            }
             Ok(result)
         })
         .await

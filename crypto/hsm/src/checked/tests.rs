@@ -65,6 +65,10 @@ async fn each_wrong_result_is_discarded_and_counted() {
             return;
         }
         slot.unwrap(KEK, generated, Vec::new()).await.unwrap();
+        // The health check may have received the wrong result, and not counted it yet.
+        let mut counted = slot.mismatches();
+        let counted = counted.wait_for(|counted| counted.is_some_and(|all| all.count > before));
+        drop(tokio::time::timeout(Duration::from_secs(10), counted).await);
         assert_eq!(token.mismatches(), before + 1, "result {correct}");
         assert!(slot.health().borrow().is_healthy());
     }

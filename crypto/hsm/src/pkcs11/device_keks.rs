@@ -9,7 +9,7 @@ use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, ObjectClass, ObjectHandle};
 
-use super::faults::{classify, classify_decrypt_error, is_stale};
+use super::faults::{classify, classify_decrypt_error, is_stale, retry_ambiguous};
 use super::messages::describe;
 use super::objects::{TokenObjects, destroy_own};
 use super::profile::{IvSource, KekLocation};
@@ -232,7 +232,8 @@ fn check_canary(
 ) -> Result<(), Fault> {
     let bad = || Fault::Permanent(HsmError::BadShare("it does not decrypt the canary".to_owned()));
     let canary = canary::parse(canary).ok_or_else(bad)?;
-    let plaintext = cipher::open(objects.raw(), key, &canary, &canary::aad(kek));
+    let plaintext =
+        retry_ambiguous(|| cipher::open(objects.raw(), key, &canary, &canary::aad(kek)));
     match plaintext.map_err(|error| classify_decrypt_error(&error)) {
         Ok(plaintext) if canary::matches_plaintext(&plaintext) => Ok(()),
         Ok(_) | Err(Fault::DecryptFailed(_)) => Err(bad()),

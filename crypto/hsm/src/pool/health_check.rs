@@ -43,7 +43,8 @@ impl HealthCheck {
         call::blocking(Operation::Canary, self.limit, submit, move |session| {
             let mut checked = CheckedSession { session, known_keys: &known_keys };
             mismatches.retry(|| match (known_keys.monitored(), known_keys.node()) {
-                (Some(kek), _) => check_kek(&mut checked, kek, &mismatches),
+                (Some(kek), _) => check_kek(&mut checked, kek, &mismatches)
+                    .map_err(|fault| checked.rule_out_outage(fault)),
                 (None, Ok(node)) if checked.session.has_identity(&node)? => Ok(()),
                 (None, Ok(_)) => Err(Fault::no_keys()),
                 (None, Err(_)) => checked.session.random(16).map(drop),
@@ -61,12 +62,9 @@ fn check_kek(
     let refreshed = checked.session.refresh(kek);
     refreshed.map_err(|fault| checked.known_keys.diagnose(checked.session, kek, fault))?;
     checked.check_canary(kek)?;
-    if !mismatches.needs_self_test() {
-        return Ok(());
+    if mismatches.is_suspected() || mismatches.is_self_test_due() {
+        checked.self_test(kek)?;
+        mismatches.self_test_passed();
     }
-    match checked.session.random(16).and_then(|_| checked.self_test(kek)) {
-        // A token that repeats IVs may only unwrap.
-        Err(Fault::Permanent(HsmError::Refused(_))) => Ok(()),
-        tested => tested,
-    }
+    Ok(())
 }

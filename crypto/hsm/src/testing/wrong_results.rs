@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use crypto::SecretBytes;
 use zeroize::Zeroizing;
@@ -25,6 +26,10 @@ pub enum Corruption {
     EveryKeyUnder(KekId),
     /// Every key under this KEK is reported as corrupt, but no canary.
     RejectKeysUnder(KekId),
+    /// The last bit of every unwrapped key is set, but that of no canary.
+    StuckBit,
+    /// Every unwrapped key is correct, but takes this long.
+    Delay(Duration),
     /// In this many new KEKs, the copy for the recipient at this position.
     Share {
         position: usize,
@@ -91,7 +96,12 @@ impl WrongResults {
         let is_wrong = self.is(Corruption::EveryUnwrap)
             || is_key && (self.is(Corruption::EveryKeyUnder(kek)) || self.is_due());
         let mut bytes = Zeroizing::new(key.expose(<[u8]>::to_vec));
-        flip_if(is_wrong, &mut bytes);
+        let is_bit_clear = bytes.last().is_some_and(|last| last & 1 == 0);
+        flip_if(is_wrong || is_key && is_bit_clear && self.is(Corruption::StuckBit), &mut bytes);
+        let corruption = *lock(&self.0);
+        if let Some(Corruption::Delay(delay)) = corruption.filter(|_| is_key) {
+            std::thread::sleep(delay);
+        }
         Ok(SecretBytes::from_zeroizing(bytes))
     }
 

@@ -1,12 +1,13 @@
 //! Makes each result of SoftHSM wrong in turn, and checks the outcome without the token.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut, KeyInit};
 use crypto::kek_wrap::PrivateKey;
 use crypto::{GcmCiphertext, SecretBytes};
-use hsm::{HsmError, KekId, RewrapRequest, Slot, TokenWeakness, WrappedKey};
+use hsm::{HsmError, KekId, PoolOptions, RewrapRequest, Slot, TokenWeakness, WrappedKey};
 
 use super::child::{self, Module, set_quirks};
 use super::contract::secret;
@@ -27,6 +28,59 @@ fn no_wrong_result_changes_a_key_in_memory() {
 #[test]
 fn a_stuck_generator_makes_no_key() {
     child::run(Module::Quirks(""), "wrong_results::stuck_generator");
+}
+
+#[test]
+fn a_stuck_bit_is_found_before_the_first_key_is_used() {
+    child::run(Module::Quirks(""), "wrong_results::stuck_bit");
+}
+
+#[test]
+fn errors_and_delays_are_not_wrong_results() {
+    child::run(Module::Quirks(""), "wrong_results::errors_and_delays");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in a child"]
+async fn stuck_bit() -> Result {
+    let token = token("one");
+    let slot = token.open();
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
+    let sealed = slot.wrap(KEK, secret(&[2; 32]), Vec::new()).await?;
+    slot.close().await;
+    set_quirks("stuck-bit");
+    let slot = token.open();
+    let unwrapped = slot.unwrap(KEK, sealed, Vec::new()).await;
+    assert!(matches!(unwrapped, Err(HsmError::Mismatch(_))), "{unwrapped:?}");
+    slot.close().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in a child"]
+async fn errors_and_delays() -> Result {
+    let options = PoolOptions { deadline: Duration::from_secs(1), ..options() };
+    let slot = Slot::open(token("one").config(PIN), options)?;
+    let keys = slot.node_keys("one").await?;
+    let new = slot.generate_kek(KEK, vec![keys.enrolment_spki]).await?;
+    let import = async || slot.import_kek(KEK, new.shares[0].clone(), new.canary.clone()).await;
+    set_quirks("fail=0x30");
+    let imported = import().await;
+    assert!(matches!(imported, Err(HsmError::Device(_))), "{imported:?}");
+    set_quirks("refuse-decrypt=1");
+    import().await?;
+    set_quirks("");
+    let sealed = slot.wrap(KEK, secret(&[2; 32]), Vec::new()).await?;
+    set_quirks("refuse-decrypt=1");
+    slot.unwrap(KEK, sealed.clone(), Vec::new()).await?;
+
+    // These keys need more than the deadline together, but much less each.
+    set_quirks("slow=20");
+    let wrapped = WrappedKey { kek: KEK, sealed, aad: Vec::new() };
+    slot.rewrap(KEK, vec![RewrapRequest { wrapped, new_aad: Vec::new() }; 16]).await?;
+    assert_eq!(*slot.mismatches().borrow(), None);
+    slot.close().await;
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

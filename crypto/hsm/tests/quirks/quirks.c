@@ -11,6 +11,7 @@
  *   fail=RV             operations fail with this code
  *   refuse-unwrap=N     the first N calls of C_UnwrapKey fail
  *   refuse-encrypt=N    the first N calls of C_EncryptInit fail
+ *   refuse-decrypt=N    the first N calls of C_DecryptInit since N was set fail
  *   refuse-pair=N       the first N calls of C_GenerateKeyPair reject their template
  *   no-gcm              there is no AES-GCM
  *   own-iv              AES-GCM makes the IV, and writes it over the zeros that it is given
@@ -368,7 +369,12 @@ static rv_t encrypt(ulong_t session, byte_t *data, ulong_t length, byte_t *out, 
 
 static rv_t decrypt_init(ulong_t session, struct mechanism *mechanism, ulong_t key)
 {
+    static _Atomic ulong_t decryptions;
     rv_t rv = before_operation();
+    if (!quirk("refuse-decrypt"))
+        decryptions = 0;
+    else if (decryptions++ < quirk("refuse-decrypt"))
+        rv = GENERAL_ERROR;
     if (!rv && mechanism->kind == AES_GCM && quirk("no-gcm"))
         rv = MECHANISM_INVALID;
     if (rv)
