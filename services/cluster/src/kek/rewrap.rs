@@ -26,7 +26,6 @@ const TIME_SLICE: Duration = Duration::from_millis(250);
 /// client requests by less than a millisecond.
 const MAX_CONCURRENT_CALLS: usize = 4;
 pub(super) const KEYS_PER_CALL: usize = 4;
-/// Few enough keys for a slow HSM to check within the timeout of one request.
 const KEYS_PER_CHECK: usize = 32;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many batches may be committing while the next is prepared.

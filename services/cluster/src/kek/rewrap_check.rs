@@ -30,6 +30,9 @@ const SILENCE_MAX: LongWait = LongWait::from_secs(60);
 /// While the leader relies on its own checks, it asks the members only this often.
 const SILENT_RETRY_DELAY: LongWait = LongWait::from_secs(10);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// After this time, a member responds with the keys that it has checked so far, so that the leader
+/// does not mistake a slow token for a silent member.
+const CHECK_TIME_SLICE: Duration = Duration::from_secs(1);
 
 /// Requests checks while this node leads, and performs them for another leader.
 #[derive(Debug)]
@@ -51,7 +54,7 @@ pub(crate) struct RewrapChecker {
 /// A period in which no member has responded to this leader.
 #[derive(Clone, Copy, Debug)]
 struct Silence {
-    /// The leader's term and the old KEK. A silence from another term or rotation does not count.
+    /// The leader's term and the new KEK. A silence from another term or rotation does not count.
     scope: (u64, KekId),
     since: Instant,
     last_asked: Instant,
@@ -118,13 +121,13 @@ impl RewrapChecker {
         keys: &[RewrappedKey],
     ) -> Result<(), Error> {
         let scope =
-            (self.handles.local.watch_leader().borrow().map_or(0, |(term, _)| term), from.kek);
+            (self.handles.local.watch_leader().borrow().map_or(0, |(term, _)| term), to.kek);
         let silence = lock(&self.silence).filter(|silence| silence.scope == scope);
         if silence.is_some_and(|silence| {
             silence.has_lasted() && silence.last_asked.elapsed() < SILENT_RETRY_DELAY.duration()
         }) && self.check_may_go_alone(from, true).is_ok()
         {
-            return Ok(());
+            return self.self_test(to).await;
         }
         let since = silence.map_or_else(Instant::now, |silence| silence.since);
         let Responses { answers, has_silent_member } = self.ask(from, to, keys).await?;
@@ -144,6 +147,12 @@ impl RewrapChecker {
                 if silence.is_some_and(|silence| !silence.has_lasted()) {
                     return Err(Error::WrongState("no member has checked the rewrap yet".into()));
                 }
+                if silence.is_some() {
+                    tracing::warn!(
+                        "no member checks the rewrap, so this node relies on its own checks"
+                    );
+                }
+                self.self_test(to).await?;
             }
             Outcome::Disputed(node) => {
                 let other = self.handles.local.node_label(node);
@@ -178,11 +187,17 @@ impl RewrapChecker {
     }
 
     /// Checks the leader's rewrap with this node's token, and returns whether it agrees about each
-    /// key.
+    /// key. If the token is slow, the result covers only the first keys.
     pub(crate) async fn handle(&self, check: RewrapCheck) -> Result<Vec<bool>, Error> {
+        let slice_end = Instant::now() + CHECK_TIME_SLICE;
+        // One key shows how slow the token is.
+        let (first, rest) = check.keys.split_at(check.keys.len().min(1));
         let mut agrees = Vec::new();
-        for keys in check.keys.chunks(KEYS_PER_CALL) {
+        for keys in std::iter::once(first).chain(rest.chunks(KEYS_PER_CALL)) {
             agrees.extend(wrapping::confirm_rewrap(&self.slot, check.from, check.to, keys).await?);
+            if Instant::now() >= slice_end {
+                break;
+            }
         }
         // The leader must learn of the mismatch even if this node cannot record it.
         if agrees.contains(&false)
@@ -214,15 +229,9 @@ impl RewrapChecker {
         to: &KekEpoch,
         keys: &[RewrappedKey],
     ) -> Result<Responses, Error> {
-        let check = RewrapCheck { from: from.kek, to: to.kek, keys: keys.to_vec() };
-        let request = PeerRpc::CheckRewrap(check);
         let mut responses = Responses::default();
         for node in self.candidates(from, to)? {
-            match self
-                .peer_client
-                .rpc_with_timeout::<Vec<bool>>(node, &request, CHECK_TIMEOUT)
-                .await
-            {
+            match self.ask_member(node, from.kek, to.kek, keys).await {
                 Ok(agrees) if agrees.len() == keys.len() => {
                     *lock(&self.last_responder) = Some(node);
                     responses.answers.push((node, agrees));
@@ -240,6 +249,32 @@ impl RewrapChecker {
             }
         }
         Ok(responses)
+    }
+
+    /// Repeats the request with the remaining keys for as long as the member checks some.
+    async fn ask_member(
+        &self,
+        node: NodeId,
+        from: KekId,
+        to: KekId,
+        keys: &[RewrappedKey],
+    ) -> Result<Vec<bool>, CallError> {
+        let mut agrees = Vec::new();
+        while let Some(keys @ [_, ..]) = keys.get(agrees.len()..) {
+            let request = PeerRpc::CheckRewrap(RewrapCheck { from, to, keys: keys.to_vec() });
+            let more: Vec<bool> =
+                self.peer_client.rpc_with_timeout(node, &request, CHECK_TIMEOUT).await?;
+            if more.is_empty() {
+                break;
+            }
+            agrees.extend(more);
+        }
+        Ok(agrees)
+    }
+
+    /// Call this after a rewrap that no member has checked.
+    async fn self_test(&self, to: &KekEpoch) -> Result<(), Error> {
+        self.slot.self_test(hsm::KekId(to.kek.0)).await.map_err(wrapping::hsm_error)
     }
 
     /// Returns the other members that hold both KEKs or can import them, in the order to ask them.

@@ -40,8 +40,8 @@ pub(crate) enum PeerRpc {
     Relay(AddressAnnouncement),
     /// Release 0.4 rejects these requests.
     Chain(ChainRpc),
-    /// Asks whether the receiver's token agrees with each rewrap. Release 0.5 rejects this request
-    /// and the following ones.
+    /// Asks whether the receiver's token agrees with each rewrap. The response may cover only the
+    /// first keys. Release 0.5 rejects this request and the following ones.
     CheckRewrap(RewrapCheck),
     /// Tells the receiver that the leader's token and a third one disagree with its own.
     SuspendToken,

@@ -459,3 +459,38 @@ async fn a_leader_waits_for_a_silent_member_and_then_relies_on_itself() {
     assert!(!cluster.is_retired(&old));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_member_is_not_taken_for_a_silent_one() {
+    let mut cluster = TestCluster::single_node().await;
+    let second = cluster.admit("n2").await;
+    cluster.wait_until("two hold one KEK", |cluster| cluster.is_steady(2)).await;
+    for number in 0..32 {
+        cluster.create_key(&format!("k{number}")).await;
+    }
+    let old = cluster.active_epoch();
+    // The member needs more than the timeout of one request for these keys.
+    cluster.wrong_results(second).set(Corruption::Delay(Duration::from_millis(170)));
+    cluster.start_rotation().await;
+    cluster.wait_until("the old KEK is retired", |it| it.is_retired(&old)).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_node_with_a_stuck_bit_changes_no_key() {
+    let cluster = TestCluster::single_node().await;
+    let node = NodeId(1);
+    for number in 0..24 {
+        cluster.create_key(&format!("k{number}")).await;
+    }
+    cluster.wait_until("the node is steady", |cluster| cluster.is_steady(1)).await;
+    let material = cluster.material_on(node).await;
+    let old = cluster.active_epoch();
+    cluster.wrong_results(node).set(Corruption::StuckBit);
+    cluster.start_rotation().await;
+    cluster.until_warned(node, "hsm.mismatch").await;
+    cluster.wrong_results(node).clear();
+    cluster.wait_until("the old KEK is retired", |it| it.is_retired(&old)).await;
+    assert_eq!(cluster.material_on(node).await, material);
+    cluster.stop().await;
+}
