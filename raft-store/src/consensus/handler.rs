@@ -227,7 +227,7 @@ impl RaftHandler {
     /// entries were applied since that snapshot, also starts building a new one, in case the peer
     /// finds this one too old and asks again.
     async fn offer(&self) -> Option<SnapshotOffer> {
-        if self.state.0.divergence().is_diverged() {
+        if !self.state.0.divergence().may_send_snapshots() {
             return None;
         }
         let newest = self.snapshots.newest();

@@ -418,8 +418,8 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.check_not_fenced()?;
-        if self.network.state.0.divergence().is_diverged() {
-            return Err(Unreachable::new(&AnyError::error("this node's state has diverged")).into());
+        if !self.network.state.0.divergence().may_send_snapshots() {
+            return Err(Unreachable::new(&AnyError::error("this node's state may be wrong")).into());
         }
         self.check_not_blocked(SNAPSHOT_TIMEOUTS.chunk).await?;
         let address = self.address()?;

@@ -1,6 +1,7 @@
 //! Lets the node compare this replica's state with others', and stop using it if it differs.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use crate::replica::Replica;
 use crate::state::Digests;
@@ -19,6 +20,12 @@ impl Replica {
     /// and if it leads, it rejects proposals and read barriers as a follower would.
     pub fn mark_diverged(&self, index: u64) -> io::Result<()> {
         self.0.store.divergence().mark(index)
+    }
+
+    /// Says whether the state differs from another member's. Meanwhile the replica sends no
+    /// snapshots, because a copy of a wrong state would give it a majority.
+    pub fn set_disputed(&self, is_disputed: bool) {
+        self.0.store.divergence().is_disputed.store(is_disputed, Ordering::Relaxed);
     }
 
     pub fn is_diverged(&self) -> bool {

@@ -27,13 +27,15 @@ pub(crate) struct Divergence {
     digests: Mutex<Digests>,
     pub(crate) marker: Marker,
     is_diverged: AtomicBool,
+    /// Whether the state differs from another member's, and it is not known which is right.
+    pub(crate) is_disputed: AtomicBool,
 }
 
 impl Divergence {
     pub(crate) fn open(config: &Config) -> io::Result<Self> {
         let marker = Marker::new(config, "DIVERGED");
         let is_diverged = marker.read()?.is_some().into();
-        Ok(Self { digests: Mutex::default(), marker, is_diverged })
+        Ok(Self { digests: Mutex::default(), marker, is_diverged, is_disputed: false.into() })
     }
 
     /// Call this after each batch of log entries.
@@ -56,6 +58,10 @@ impl Divergence {
 
     pub(crate) fn is_diverged(&self) -> bool {
         self.is_diverged.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn may_send_snapshots(&self) -> bool {
+        !self.is_diverged() && !self.is_disputed.load(Ordering::Relaxed)
     }
 
     /// Takes effect for this process even if the marker cannot be written.

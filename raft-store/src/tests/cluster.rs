@@ -186,6 +186,28 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_disputed_state_is_not_sent_as_a_snapshot() {
+    let mut cluster = TestCluster::new(3);
+    cluster.adjust = |config| config.snapshot_log_bytes = 8 << 10;
+    let replicas = cluster.form().await;
+    let disputed = &replicas[..2];
+    with_timeout(10, cluster.stop(3)).await;
+    let before = replicas[0].status().applied_index;
+    for replica in disputed {
+        write_until_purged_past(&replicas[0], replica, before).await;
+        replica.set_disputed(true);
+    }
+    let (restarted, _) = cluster.open(3).await.expect("the node restarts");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(restarted.status().applied_index <= before, "{:?}", restarted.status());
+
+    for replica in disputed {
+        replica.set_disputed(false);
+    }
+    wait_until("the snapshot arrives", || restarted.status().snapshot_index > before).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_member_is_neither_voter_nor_learner() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;

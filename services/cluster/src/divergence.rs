@@ -109,13 +109,15 @@ impl DivergenceMonitor {
                 let names = others.iter().map(|other| local.node_label(*other).to_string());
                 Some(format!(
                     "its state differs from that of {}, and no majority of the voters shows which is \
-                     right. Start every voter, and replace no node until one is named",
+                     right. It sends no snapshots meanwhile. Start every voter, and replace no node \
+                     until one is named",
                     names.collect::<Vec<_>>().join(", ")
                 ))
             }
         };
         STATE_DIVERGED.set(is_diverged);
         STATE_DIFFERS.set(problem.is_some());
+        self.handles.replica.set_disputed(problem.is_some());
         self.warnings.report(WarningKind::StateDigest, problem.map_or(Ok(()), Err));
     }
 }
