@@ -75,7 +75,7 @@ impl CheckedSession<'_> {
         }
     }
 
-    /// Wraps and unwraps a key of zeros and a key of ones, which exposes any stuck bit.
+    /// Wraps and unwraps a key of zeros and a key of ones, which exposes a stuck bit in a 256-bit key.
     pub(crate) fn self_test(&mut self, kek: KekId) -> Result<(), Fault> {
         let tested = self.session.random(16).and_then(|_| {
             [0x00, 0xff].into_iter().try_for_each(|byte| {

@@ -151,7 +151,7 @@ impl Slot {
         share: Vec<u8>,
         canary: Vec<u8>,
     ) -> Result<(), HsmError> {
-        self.call_checked(Operation::AcceptShare, move |session| {
+        self.call_with_kek(Operation::AcceptShare, kek, move |session| {
             session.import_kek(kek, &share, &canary)?;
             session.known_keys.add_canary(kek, canary.clone());
             Ok(())

@@ -53,6 +53,12 @@ async fn stuck_bit() -> Result {
     let unwrapped = slot.unwrap(KEK, sealed, Vec::new()).await;
     assert!(matches!(unwrapped, Err(HsmError::Mismatch(_))), "{unwrapped:?}");
     slot.close().await;
+
+    // `restore` and `recover` only import KEKs.
+    let slot = token.open();
+    let imported = distribute_kek(KekId([1; 16]), &[(&slot, "one")]).await;
+    assert!(matches!(imported, Err(HsmError::Mismatch(_))), "{imported:?}");
+    slot.close().await;
     Ok(())
 }
 

@@ -141,6 +141,9 @@ impl Rewrapper {
         active: &KekEpoch,
         keys: Vec<RewrappedKey>,
     ) -> Result<(), Error> {
+        // Another member misses a stuck bit if it shares this token, and there may be no other.
+        let tested = self.unwrapper.slot().self_test(hsm::KekId(active.kek.0)).await;
+        tested.map_err(wrapping::hsm_error)?;
         let check = |keys| self.checker.check(from, active, keys);
         let checks: Vec<_> = keys.chunks(KEYS_PER_CHECK).map(check).collect();
         stream::iter(checks).buffer_unordered(MAX_CONCURRENT_CALLS).try_collect::<()>().await?;

@@ -127,7 +127,7 @@ impl RewrapChecker {
             silence.has_lasted() && silence.last_asked.elapsed() < SILENT_RETRY_DELAY.duration()
         }) && self.check_may_go_alone(from, true).is_ok()
         {
-            return self.self_test(to).await;
+            return Ok(());
         }
         let since = silence.map_or_else(Instant::now, |silence| silence.since);
         let Responses { answers, has_silent_member } = self.ask(from, to, keys).await?;
@@ -152,7 +152,6 @@ impl RewrapChecker {
                         "no member checks the rewrap, so this node relies on its own checks"
                     );
                 }
-                self.self_test(to).await?;
             }
             Outcome::Disputed(node) => {
                 let other = self.handles.local.node_label(node);
@@ -270,11 +269,6 @@ impl RewrapChecker {
             agrees.extend(more);
         }
         Ok(agrees)
-    }
-
-    /// Call this after a rewrap that no member has checked.
-    async fn self_test(&self, to: &KekEpoch) -> Result<(), Error> {
-        self.slot.self_test(hsm::KekId(to.kek.0)).await.map_err(wrapping::hsm_error)
     }
 
     /// Returns the other members that hold both KEKs or can import them, in the order to ask them.
