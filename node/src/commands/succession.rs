@@ -196,6 +196,12 @@ pub(crate) async fn import_keks(
                     break;
                 }
                 Err(HsmError::BadShare(_)) if shares.peek().is_some() => {}
+                Err(error @ HsmError::Mismatch(_)) => {
+                    return Err(format!(
+                        "{error}. Use another token. This one may hold the KEK, so erase it once \
+                         the new cluster decrypts your data"
+                    ));
+                }
                 Err(error) => return Err(format!("the share of epoch {number}: {error}")),
             }
         }

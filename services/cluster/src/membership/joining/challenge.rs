@@ -149,8 +149,11 @@ pub(crate) async fn respond(
     let Challenge { id, share, canary } = challenge.clone();
     let digest = SecretBytes::from_zeroizing(transcript(id, joiner).to_vec().into());
     let kek = KekId(id);
-    slot.import_kek(kek, share, canary).await?;
-    let sealed = slot.wrap(kek, digest, LABEL.as_bytes().to_vec()).await;
+    // An import can fail its checks after it has stored the KEK.
+    let sealed = match slot.import_kek(kek, share, canary).await {
+        Ok(()) => slot.wrap(kek, digest, LABEL.as_bytes().to_vec()).await,
+        Err(error) => Err(error),
+    };
     let destroyed = slot.destroy_kek(kek).await;
     let sealed = sealed?;
     destroyed.map(|()| sealed.to_bytes())
