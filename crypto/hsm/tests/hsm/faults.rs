@@ -221,10 +221,10 @@ async fn failing_device() -> Result {
     set_quirks("");
     wait_for_health(&slot, hsm::SlotHealth::is_healthy).await;
     slot.unwrap(KEK, sealed, b"aad".to_vec()).await?;
-    // A bad wrapped KEK and a transient device failure have the same error code, so the import is
-    // retried once.
+    // A bad wrapped KEK and a transient device failure have the same error code, so an import
+    // unwraps twice, and is itself repeated once.
     let own = slot.node_keys("one").await?.enrolment_spki;
-    for (failures, should_succeed) in [(1, true), (2, false)] {
+    for (failures, should_succeed) in [(1, true), (3, true), (4, false)] {
         let kek = KekId([failures; 16]);
         let generated = slot.generate_kek(kek, vec![own.clone()]).await?;
         set_quirks(&format!("refuse-unwrap={failures}"));
@@ -262,8 +262,9 @@ async fn destroyed_during_a_load() -> Result {
     };
     let (concurrent, destroyed) =
         tokio::join!(slot.unwrap(KEK, sealed.clone(), Vec::new()), destroy);
-    concurrent?;
     destroyed?;
+    // The unwrap's second decryption no longer finds the KEK.
+    assert_eq!(concurrent.map(drop), Err(HsmError::NoSuchKek(KEK)));
 
     let later = slot.unwrap(KEK, sealed, Vec::new()).await;
     assert_eq!(later.map(drop), Err(HsmError::NoSuchKek(KEK)));
