@@ -93,6 +93,10 @@ async fn a_token_that_is_always_wrong_returns_nothing_and_is_unhealthy() {
         let unhealthy = tokio::time::timeout(Duration::from_secs(30), unhealthy).await;
         let SlotHealth::Unhealthy(reason) = unhealthy.unwrap().unwrap().clone() else { panic!() };
         assert!(reason.contains("wrong results"), "{reason}");
+        // The token stays out of use for a while, even if the fault pauses.
+        token.wrong.clear();
+        let wrapped = token.slot.wrap(KEK, key(), Vec::new()).await;
+        assert!(matches!(wrapped, Err(HsmError::Mismatch(_))), "{wrapped:?}");
     };
     tokio::join!(fails(Corruption::EveryWrap), fails(Corruption::EveryUnwrap));
 }
