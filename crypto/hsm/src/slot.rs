@@ -282,7 +282,8 @@ impl Slot {
         self.mismatches.subscribe()
     }
 
-    /// Tests the token for stuck bits, which it cannot notice in the keys that it unwraps.
+    /// Tests whether the token always returns some bit as 0 or as 1. Unwrapping a key twice cannot
+    /// detect that, because both results are wrong in the same way.
     pub async fn self_test(&self, kek: KekId) -> Result<(), HsmError> {
         self.for_keys(2)
             .call_checked(Operation::Canary, move |session| session.self_test(kek))

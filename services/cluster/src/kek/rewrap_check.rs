@@ -2,7 +2,7 @@
 //!
 //! A token that is wrong in the same way every time can pass its own checks. So another member that
 //! holds both KEKs unwraps both copies and compares them. If it disagrees, a third member decides.
-//! Only wrapped keys travel.
+//! The members exchange only wrapped keys.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

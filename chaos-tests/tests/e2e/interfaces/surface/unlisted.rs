@@ -21,8 +21,8 @@ async fn acme(cluster: &DevCluster) -> Vec<String> {
     let is_served = async |route: &str| {
         let call = route.replace("{binding}", &id).replace("{order}", &id).replace("{index}", "0");
         let status = caller.call(&call.replace("{certificate}", "x")).await.response.status;
-        // A node checks the media type of a POST after its path, and before its signature. It also
-        // checks the form of a certificate's identifier after the path.
+        // These errors prove that the route exists, because a node matches the path first: 415 for a
+        // POST without ACME's media type, and 400 for the malformed certificate identifier.
         status.is_success() || status == 415 || (status == 400 && route.contains("{certificate}"))
     };
     missing("acme.txt", "POST /acme/{binding}/no-such-route", is_served).await
