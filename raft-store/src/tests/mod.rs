@@ -14,6 +14,7 @@ mod messages;
 mod pipelining;
 mod promises;
 mod recovery;
+mod released;
 mod restarts;
 mod scrub;
 mod seed;
