@@ -19,7 +19,6 @@ use crate::cluster_ca::{
 use crate::divergence::{DivergedMembers, DivergenceMonitor};
 use crate::doctor::{Doctor, ExpiryScanner};
 use crate::exposures::ExposureService;
-use crate::formats::FormatPoller;
 use crate::handles::{ClusterHandles, Handles};
 use crate::kek::{
     BulkRotator, DamagedVersions, EpochGenerator, KekService, Reconciler, RejectedShares,
@@ -52,6 +51,7 @@ use crate::status::overview::StatusService;
 use crate::status::poller::StatusPoller;
 use crate::status::standbys::StandbyMonitor;
 use crate::token_cleanup::TokenSweeper;
+use crate::upgrade::FormatPoller;
 use crate::wake::ReconcilerWaker;
 
 /// Startup options for the background tasks.

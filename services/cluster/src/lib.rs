@@ -13,7 +13,6 @@ mod cluster_ca;
 mod divergence;
 mod doctor;
 mod exposures;
-mod formats;
 mod handles;
 mod kek;
 mod leadership;
@@ -34,6 +33,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod token_cleanup;
+mod upgrade;
 mod wake;
 
 pub use raft_store::{DiskStatus, RecoveryPath, StorageState};
@@ -58,7 +58,6 @@ pub use cluster_ca::{
 };
 pub use doctor::Doctor;
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};
-pub use formats::{FormatSwitch, UpgradeBlocker};
 pub use handles::ClusterHandles;
 pub use kek::{KekService, KitSummary, OutgoingEpoch, PendingEpoch};
 pub use leadership::Leadership;
@@ -86,3 +85,4 @@ pub use status::fleet::{Fleet, FleetHealth};
 pub use status::overview::{ClusterStatus, KekStatus, StatusService};
 pub use status::poller::NodeView;
 pub use status::protection::SEALED_PIN_REMARK;
+pub use upgrade::{FormatSwitch, UpgradeBlocker};

@@ -19,10 +19,10 @@ use super::presence::KekPresence;
 use super::rejected_shares::RejectedShares;
 use super::verified_kits::VerifiedKitCache;
 use super::{outgoing, verified_kits};
-use crate::formats::FormatPoller;
 use crate::handles::Handles;
 use crate::lock::lock;
 use crate::membership::roster::Roster;
+use crate::upgrade::FormatPoller;
 
 /// Collects the input to the KEK reconciler. Clones share its caches.
 #[derive(Clone, Debug)]

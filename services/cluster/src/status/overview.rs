@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use crate::auto_bootstrap::{AutoAdmission, AutoBootstrapStatus};
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
-use crate::formats::{FormatPoller, FormatSwitch, pending_switch};
 use crate::handles::Handles;
 use crate::kek::{
     DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, PendingEpoch, kit_summaries, old_epochs,
@@ -28,6 +27,7 @@ use crate::protocol::{DrainBlockers, NodeRecovery};
 use crate::status::follow_ups::FollowUps;
 use crate::status::poller::{BROADCAST_TIMEOUT, NodeView, StatusPoller};
 use crate::status::standbys::StandbyMonitor;
+use crate::upgrade::{FormatPoller, FormatSwitch, pending_switch};
 
 /// Serves the cluster status.
 #[derive(Clone, Debug)]
