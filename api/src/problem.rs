@@ -309,6 +309,9 @@ impl From<GatewayError> for ApiError {
                  upgrade",
             )
             .into(),
+            GatewayError::NotMigrated => {
+                Problem::with_detail(Code::NoLeader, gateway::NOT_MIGRATED).into()
+            }
             GatewayError::TooManyFailures => {
                 let detail = "the credential was rejected, and this address has too many failed attempts: \
                      check the credential before you retry";

@@ -113,8 +113,9 @@ where
 {
     /// Runs a protocol's `handler` for one request, between the checks that all protocols share.
     ///
-    /// Before the handler, this sets the deadline, requires a credential, throttles addresses that
-    /// guess credentials, and checks that the cluster's storage format supports the action.
+    /// Before the handler, this sets the deadline, checks that the state is migrated, requires a
+    /// credential, throttles addresses that guess credentials, and checks that the state format
+    /// supports the action.
     /// Afterwards it authenticates and audits a request that the handler found invalid, and counts
     /// failed logins. A panic fails only this request. The request is timed even if it is cancelled.
     pub async fn serve<T, E, F>(
@@ -215,6 +216,10 @@ where
         request: &RequestMetadata,
         is_throttled: bool,
     ) -> Result<(), GatewayError> {
+        // The probes must be able to report that this node does not serve.
+        if !matches!(action, Action::Live | Action::Ready | Action::Settled | Action::Health) {
+            self.dispatcher.check_migrated(request.deadline).await?;
+        }
         if !action.is_public() {
             if request.credential == Credential::None {
                 return Err(GatewayError::MissingCredential);

@@ -519,6 +519,7 @@ impl GatewayError {
             Self::Service(_)
             | Self::Redirect { .. }
             | Self::UnsupportedByLeader
+            | Self::NotMigrated
             | Self::TooManyFailures
             | Self::MissingCredential
             | Self::Body(_) => true,

@@ -4,6 +4,10 @@ use pipeline::Error;
 
 use crate::forwarding::legacy::LegacyResponse;
 
+/// The text with which every protocol reports [`GatewayError::NotMigrated`].
+pub const NOT_MIGRATED: &str = "this node serves nothing until the cluster has migrated from an \
+    older release: use another node, and see this node's log";
+
 /// Why the gateway returned no typed response. Each protocol maps this to its own errors.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GatewayError {
@@ -15,6 +19,8 @@ pub enum GatewayError {
     Redirect { address: String },
     /// The leader runs an older release that does not support this request.
     UnsupportedByLeader,
+    /// The cluster's state is from an older release, and is not migrated yet.
+    NotMigrated,
     /// The credential was rejected, and its source address has too many failed logins.
     TooManyFailures,
     /// A leader running release 0.1 returned an already rendered HTTP response, which may be a
@@ -46,6 +52,7 @@ impl GatewayError {
             Self::Service(error) => service_error_code(error),
             Self::Redirect { .. } => "redirect",
             Self::UnsupportedByLeader => "unsupported_by_leader",
+            Self::NotMigrated => "no_leader",
             Self::TooManyFailures => "rate_limited",
             Self::LegacyResponse(LegacyResponse { is_rejection: true, .. }) => "failed",
             Self::LegacyResponse(_) => "ok",

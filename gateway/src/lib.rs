@@ -74,7 +74,7 @@ pub use dispatch::{Dispatcher, GatewayOptions};
 pub use erased::{
     DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse, TypedFuture, TypedRequest,
 };
-pub use error::{BodyError, GatewayError};
+pub use error::{BodyError, GatewayError, NOT_MIGRATED};
 pub use evidence_service::ReportPart;
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
 pub use forwarding::envelope::{REQUEST_PREFIX, is_valid_forwarded_request, serve_forwarded};

@@ -117,6 +117,9 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Returns the version of the cluster's storage format, as far as this node knows.
     fn state_format(&self) -> Result<u16, Error>;
 
+    /// Whether this node's state has everything that serving needs.
+    fn is_migrated(&self) -> bool;
+
     /// Whether the cluster has an audit log.
     fn is_audited(&self) -> bool;
 

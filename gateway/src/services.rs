@@ -151,6 +151,10 @@ impl Node for Services {
         self.local.state_format()
     }
 
+    fn is_migrated(&self) -> bool {
+        self.local.is_migrated()
+    }
+
     fn is_audited(&self) -> bool {
         self.local.is_audited()
     }

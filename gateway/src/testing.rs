@@ -67,6 +67,8 @@ pub struct MockCluster {
     leader_contact_age: Mutex<Option<Duration>>,
     /// The nodes that have not replicated [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that have no state yet.
+    joining: Mutex<BTreeSet<NodeId>>,
     barriers: AtomicUsize,
     /// Shared by all nodes. A test can set it before the first request.
     pub(crate) monitor: OnceLock<RequestMonitor>,
@@ -94,6 +96,8 @@ pub enum Fault {
     DelaysResponses,
     /// The node accepts requests, but never executes or answers them.
     Paused,
+    /// The node's state is from an older release, and stays so.
+    NotMigrated,
     /// The node runs release 0.1 and accepts only legacy forwarding.
     Legacy,
 }
@@ -109,6 +113,7 @@ impl MockCluster {
             executed: Mutex::default(),
             leader_contact_age: Mutex::new(Some(Duration::ZERO)),
             lagging: Mutex::default(),
+            joining: Mutex::default(),
             barriers: AtomicUsize::new(0),
             monitor: OnceLock::new(),
             audit_log: Mutex::default(),
@@ -178,10 +183,15 @@ impl MockCluster {
         *self.leader_contact_age.lock().unwrap() = age;
     }
 
-    /// Makes a node reject [`TOKEN`] and report the oldest state format, as if it had just joined,
-    /// until it has caught up with the leader.
+    /// Makes a node reject [`TOKEN`] and report the oldest state format, until it
+    /// has caught up with the leader.
     pub fn lag(&self, node: u64) {
         self.lagging.lock().unwrap().insert(NodeId(node));
+    }
+
+    /// Leaves a node without a state until it has caught up with the leader.
+    pub fn join(&self, node: u64) {
+        self.joining.lock().unwrap().insert(NodeId(node));
     }
 
     /// The number of read barriers that the leader has run.
@@ -273,6 +283,7 @@ impl Node for MockNode {
 
     fn wait_applied(&self, _: u64, _: Instant) -> ResponseFuture<'_, ()> {
         self.cluster.lagging.lock().unwrap().remove(&self.id);
+        self.cluster.joining.lock().unwrap().remove(&self.id);
         Box::pin(ready(Ok(())))
     }
 
@@ -282,6 +293,12 @@ impl Node for MockNode {
             return Ok(model::FORMAT_OLDEST);
         }
         Ok(if fault == Some(Fault::Legacy) { 3 } else { model::FORMAT })
+    }
+
+    fn is_migrated(&self) -> bool {
+        let has_fault =
+            self.cluster.faults.lock().unwrap().get(&self.id) == Some(&Fault::NotMigrated);
+        !has_fault && !self.cluster.joining.lock().unwrap().contains(&self.id)
     }
 
     fn is_audited(&self) -> bool {
@@ -392,7 +409,10 @@ impl Forwarder for MockNode {
                 }
             };
             match (fault, encoding) {
-                (None, ForwardFormat::Typed | ForwardFormat::AuditRecords) => Ok(serve.await),
+                (
+                    None | Some(Fault::NotMigrated),
+                    ForwardFormat::Typed | ForwardFormat::AuditRecords,
+                ) => Ok(serve.await),
                 (Some(Fault::Dead), _) => Err(ForwardError::NotSent),
                 (Some(Fault::DropsResponses), _) => {
                     serve.await;
@@ -409,7 +429,9 @@ impl Forwarder for MockNode {
                     None => Err(ForwardError::NotSent),
                 },
                 (Some(Fault::Legacy), ForwardFormat::Typed | ForwardFormat::AuditRecords)
-                | (None, ForwardFormat::Legacy) => Err(ForwardError::UnknownFormat),
+                | (None | Some(Fault::NotMigrated), ForwardFormat::Legacy) => {
+                    Err(ForwardError::UnknownFormat)
+                }
             }
         })
     }

@@ -68,6 +68,7 @@ pub mod view {
     pub use crate::audit::view::*;
     pub use crate::backups::view::*;
     pub use crate::certificates::view::*;
+    pub use crate::cluster::migration::next_migration_step;
     pub use crate::cluster::view::*;
     pub use crate::cluster_ca::view::*;
     pub use crate::exposures::view::*;

@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use files::FileErrorKind;
 use key_service::CacheOptions;
-use model::{FORMAT, FORMAT_OLDEST};
+use model::{FORMAT, FORMAT_SERVED};
 use reader::ConfigReader;
 use values::{
     InvalidValue, address, bytes, duration, host_name, identifier, name_and_address, path,
@@ -446,9 +446,17 @@ fn zone(file: &Path) -> Result<Option<String>, InvalidValue> {
 }
 
 fn format(text: &str) -> Result<u16, InvalidValue> {
-    let known = FORMAT_OLDEST..=FORMAT;
-    let format = text.parse().ok().filter(|format| known.contains(format));
-    format.ok_or_else(|| format!("must be from {FORMAT_OLDEST} to {FORMAT}").into())
+    let range = format!("must be from {FORMAT_SERVED} to {FORMAT}");
+    match text.parse() {
+        Ok(format @ FORMAT_SERVED..=FORMAT) => Ok(format),
+        // Ignoring the setting would take away the operator's way back to the older release.
+        Ok(..FORMAT_SERVED) => Err(format!(
+            "{range}, because this release serves no older state format. To keep that format, run \
+             the previous release. To migrate, which cannot be undone, remove the setting"
+        )
+        .into()),
+        Ok(_) | Err(_) => Err(range.into()),
+    }
 }
 
 #[cfg(test)]

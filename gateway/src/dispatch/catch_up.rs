@@ -61,6 +61,21 @@ impl<N: Node> Dispatcher<N> {
         Ok(outcome)
     }
 
+    /// Fails if this node's state is not migrated, even after it has caught up with the leader.
+    pub(crate) async fn check_migrated(&self, deadline: Instant) -> Result<(), GatewayError> {
+        if self.node().is_migrated() {
+            return Ok(());
+        }
+        let outcome = Box::pin(self.catch_up(Instant::now(), deadline)).await?;
+        match outcome {
+            _ if self.node().is_migrated() => Ok(()),
+            CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
+            CatchUpOutcome::Current | CatchUpOutcome::LegacyLeader => {
+                Err(GatewayError::NotMigrated)
+            }
+        }
+    }
+
     /// Whether this node's copy of the state has reached `format`.
     pub fn has_format(&self, format: u16) -> bool {
         self.node().state_format().is_ok_and(|current| current >= format)

@@ -210,7 +210,7 @@ pub async fn serve_audit_records<N: Node>(
 ) -> Result<Bytes, DecodeError> {
     let mut message = Decoder::new(&payload);
     let mut groups: Vec<RecordGroup> = message.read()?;
-    if message.read::<u8>().unwrap_or(0) < GUARDS_VERSION {
+    if message.read::<u8>().unwrap_or(0) < GUARDS_VERSION || !node.is_migrated() {
         // The follower then forwards these requests, so that this node's guards apply to them.
         let count = groups.iter().map(|group| group.entries.len()).sum();
         return Ok(Bytes::from_owner(encode(&vec![RemoteVerdict::Declined; count])));

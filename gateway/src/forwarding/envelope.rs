@@ -294,6 +294,10 @@ pub(crate) async fn execute_locally<N: Node>(
     request: &dyn DynRequest<N>,
     context: &mut RequestContext,
 ) -> Result<ErasedResponse, Error> {
+    // A node that leads before the migration counts as no leader, so the request waits for one.
+    if !node.is_migrated() {
+        return Err(Error::NotLeader { leader: None });
+    }
     let response =
         panics::contain_future(pin!(node.execute(ErasedRequest(request), context))).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))

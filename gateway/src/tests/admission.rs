@@ -143,3 +143,42 @@ async fn an_action_is_rejected_if_the_cluster_has_an_older_state_format() {
         assert_eq!(results.await, [rejection.clone(), rejection.clone()], "{legacy_nodes:?}");
     }
 }
+
+#[tokio::test]
+async fn only_probes_are_admitted_before_the_migration() {
+    let cluster = MockCluster::new(Some(2));
+    let admit = async |action| {
+        let gateway = cluster.gateway(1);
+        let incoming = IncomingRequest::<GatewayError> {
+            protocol: crate::Protocol::Rest,
+            action,
+            ids: &gateway.request_ids(None),
+            client: &ClientInfo::default(),
+            credential: Ok(request().credential),
+        };
+        gateway.serve(incoming, |_| async { Ok(()) }).await.result
+    };
+    cluster.join(1);
+    assert_eq!(admit(Action::Encrypt).await, Ok(()), "a new node catches up first");
+
+    cluster.inject_fault(1, Fault::NotMigrated);
+    for action in Action::ALL.iter().copied() {
+        let is_probe = ["live", "ready", "settled", "health"].contains(&&*action.to_string());
+        let expected = if is_probe { Ok(()) } else { Err(GatewayError::NotMigrated) };
+        assert_eq!(admit(action).await, expected, "{action}");
+    }
+}
+
+#[tokio::test]
+async fn a_leader_executes_nothing_before_the_migration() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(2, Fault::NotMigrated);
+    let no_leader = Err(Error::NotLeader { leader: None }.into());
+    for node in [1, 2] {
+        assert_eq!(cluster.dispatcher(node).send(&request(), &Use {}).await, no_leader);
+    }
+    assert_eq!(cluster.executed(), []);
+    cluster.serve_on_any_node();
+    assert_eq!(cluster.dispatcher(1).send(&request(), &Use {}).await, no_leader);
+    assert!(cluster.record_messages().is_empty(), "the leader commits no record of a follower");
+}

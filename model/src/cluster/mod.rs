@@ -2,6 +2,7 @@
 
 mod apply;
 mod change;
+pub(crate) mod migration;
 pub(crate) mod record_keys;
 mod settings;
 mod state;
@@ -12,11 +13,12 @@ pub use change::{
     PatchKekPolicy, PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings,
     PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat, Tick,
 };
+pub use migration::MigrationStep;
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, ProtocolSettings,
     ProtocolSettingsPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
 };
 pub use state::{
-    Cluster, FORMAT, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_OLDEST, NewerFormat,
+    Cluster, FORMAT, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_OLDEST, FORMAT_SERVED, NewerFormat,
     check_format_supported,
 };

@@ -41,7 +41,10 @@ pub const FORMAT_7: u16 = 7;
 /// The state format that release 0.6 introduces.
 pub const FORMAT_8: u16 = 8;
 
-/// The oldest state format that this build supports. Every Raft log starts in this format and is
+/// The oldest state format in which a node serves. An older cluster migrates to it first.
+pub const FORMAT_SERVED: u16 = FORMAT_7;
+
+/// The oldest state format that this build can replay. Every Raft log starts in this format and is
 /// upgraded by [`crate::SwitchFormat`] entries, so replay uses the original semantics.
 pub const FORMAT_OLDEST: u16 = 1;
 

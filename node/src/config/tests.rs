@@ -45,11 +45,15 @@ fn valid_file_is_parsed_with_defaults() {
     assert_eq!(config.reserve, 512 << 20);
     assert_eq!(config.scrub_interval, Duration::from_hours(24));
     assert_eq!(config.format_max, FORMAT);
-    let capped = GOOD.replace("[api]", "format_max = 1\n[api]");
-    assert_eq!(Config::parse(&capped, Path::new("f")).unwrap().format_max, 1);
-    for unknown in ["0", "99", "\"new\""] {
+    let capped = |format: u16| GOOD.replace("[api]", &format!("format_max = {format}\n[api]"));
+    assert_eq!(Config::parse(&capped(7), Path::new("f")).unwrap().format_max, 7);
+    for old in 1..7 {
+        let [(_, reason)] = &reasons(&capped(old))[..] else { panic!("format {old}") };
+        assert!(reason.contains("serves no older state format"), "{reason}");
+    }
+    for unknown in ["-1", "99", "\"new\""] {
         let text = GOOD.replace("[api]", &format!("format_max = {unknown}\n[api]"));
-        let reason = format!("node.format_max must be from 1 to {FORMAT}");
+        let reason = format!("node.format_max must be from 7 to {FORMAT}");
         assert_eq!(reasons(&text), [(6, reason)]);
     }
 }

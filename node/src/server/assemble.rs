@@ -8,7 +8,9 @@ use access_service::AccessService;
 use audit_service::AuditService;
 use axum::Router;
 use certificate_service::CertificateService;
-use cluster_service::{BootstrapPlan, CertificateNaming, ClusterServices, Roster, SlotIdentity};
+use cluster_service::{
+    BootstrapPlan, CertificateNaming, ClusterServices, NewClusterOptions, Roster, SlotIdentity,
+};
 use gateway::{Dispatcher, Gateway, Services};
 use key_service::KeyService;
 use pipeline::{NodeInfo, Pipeline};
@@ -99,16 +101,10 @@ pub(super) async fn assemble(
     info!(?report, "the Raft replica has started");
 
     if let StartMode::Bootstrap { plan, minting, reply } = start_mode {
-        let format = node.config.format_max;
-        cluster_service::start(
-            &node.environment,
-            &replica,
-            &plan,
-            format,
-            minting,
-            BOOTSTRAP_TIMEOUT,
-        )
-        .await?;
+        let audit = node.config.audit.log_options.clone();
+        let options = NewClusterOptions { format: node.config.format_max, minting, audit };
+        cluster_service::start(&node.environment, &replica, &plan, options, BOOTSTRAP_TIMEOUT)
+            .await?;
         node.dir.write(&local)?;
         node.dir.mark_finished()?;
         if let Some(reply) = reply {

@@ -28,6 +28,7 @@ fn to_admin_error(gateway_error: GatewayError) -> AdminError {
         GatewayError::Redirect { address } => {
             format!("run this on the leader, which answers at {address}")
         }
+        GatewayError::NotMigrated => gateway::NOT_MIGRATED.to_owned(),
         GatewayError::TooManyFailures
         | GatewayError::MissingCredential
         | GatewayError::Body(_)

@@ -77,12 +77,13 @@ pub(super) fn serve(
     let until_stopped = |task: BoxFuture<'static, ()>| {
         tasks_stop.clone().run_until_cancelled_owned(task).map(drop).boxed()
     };
+    let once_migrated = |task| until_stopped(cluster.upgrade.once_migrated(task));
     let warnings = node.warnings.clone();
     let warn = move |problem: Option<&str>| {
         warnings.report(cluster_service::WarningKind::Audit, problem.map_or(Ok(()), Err));
     };
     let audit_tasks = member.audit.clone().run_background_tasks(Box::new(warn));
-    tasks.spawn(until_stopped(audit_tasks.boxed()));
+    tasks.spawn(once_migrated(audit_tasks.boxed()));
     let roster = Arc::clone(roster);
     let dir = Arc::clone(&node.dir);
     tasks.spawn(
@@ -116,17 +117,17 @@ pub(super) fn serve(
         let replica = member.replica.clone();
         let task =
             earlier_backups::keep_warning(node.config.clone(), replica, node.warnings.clone());
-        tasks.spawn(until_stopped(task.boxed()));
+        tasks.spawn(once_migrated(task.boxed()));
     }
     let warnings = node.warnings.clone();
     let warn = move |problem: Option<&str>| {
         warnings.report(cluster_service::WarningKind::SigningTokens, problem.map_or(Ok(()), Err));
     };
     let signing_tokens = member.signing_tokens.clone().run(signing_helper(), Box::new(warn));
-    tasks.spawn(until_stopped(signing_tokens.boxed()));
-    tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
-    tasks.spawn(until_stopped(member.certificates.clone().run_revocation_lists().boxed()));
-    tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
+    tasks.spawn(once_migrated(signing_tokens.boxed()));
+    tasks.spawn(once_migrated(keys.clone().run_maintenance().boxed()));
+    tasks.spawn(once_migrated(member.certificates.clone().run_revocation_lists().boxed()));
+    tasks.spawn(once_migrated(member.access.clone().run_background_tasks().boxed()));
     if node.config.tls.is_none() {
         let certificates = cluster.certificates.clone();
         let stop = tasks_stop.clone();

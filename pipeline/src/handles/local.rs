@@ -31,6 +31,8 @@ struct Inner {
     lineage: Lineage,
     environment: Environment,
     recent: Arc<RecentOperations>,
+    /// Caches that the migration has finished, which is permanent.
+    is_migrated: AtomicBool,
     /// Caches that the audit log exists. Once started, the log is never turned off.
     is_audited: AtomicBool,
     /// Caches that role bindings and namespaces are enabled, which is permanent.
@@ -57,6 +59,7 @@ impl LocalState {
             lineage,
             environment,
             recent,
+            is_migrated: false.into(),
             is_audited: false.into(),
             has_access_control: false.into(),
         }))
@@ -128,6 +131,17 @@ impl LocalState {
     /// The current time on this node's clock.
     pub fn now(&self) -> Time {
         self.0.environment.now()
+    }
+
+    /// Whether this node's state has everything that serving needs. Until then, the node serves no
+    /// request and runs no background task.
+    pub fn is_migrated(&self) -> bool {
+        if !self.0.is_migrated.load(Ordering::Relaxed)
+            && self.read(|view| matches!(view::next_migration_step(view), Ok(None)))
+        {
+            self.0.is_migrated.store(true, Ordering::Relaxed);
+        }
+        self.0.is_migrated.load(Ordering::Relaxed)
     }
 
     /// Whether role bindings and namespaces are enabled in this node's state.

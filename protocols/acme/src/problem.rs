@@ -101,6 +101,9 @@ impl From<GatewayError> for Problem {
             GatewayError::Body(BodyError::Incomplete | BodyError::TimedOut) => {
                 (StatusCode::BAD_REQUEST, "malformed", "the body is incomplete")
             }
+            GatewayError::NotMigrated => {
+                (StatusCode::SERVICE_UNAVAILABLE, "serverInternal", gateway::NOT_MIGRATED)
+            }
             GatewayError::Redirect { .. }
             | GatewayError::UnsupportedByLeader
             | GatewayError::LegacyResponse(_)

@@ -194,6 +194,9 @@ impl AwsError {
             Self::Gateway(GatewayError::Body(BodyError::Incomplete | BodyError::TimedOut)) => {
                 (Code::Serialization, "The request body is incomplete.")
             }
+            Self::Gateway(GatewayError::NotMigrated) => {
+                (Code::DependencyTimeout, gateway::NOT_MIGRATED)
+            }
             Self::Gateway(
                 GatewayError::Redirect { .. }
                 | GatewayError::UnsupportedByLeader

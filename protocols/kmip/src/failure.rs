@@ -98,6 +98,7 @@ impl From<GatewayError> for Failure {
             GatewayError::MissingCredential | GatewayError::TooManyFailures => {
                 from_service(&Error::Unauthenticated)
             }
+            GatewayError::NotMigrated => Reason::Internal.because(gateway::NOT_MIGRATED),
             GatewayError::Redirect { .. }
             | GatewayError::UnsupportedByLeader
             | GatewayError::LegacyResponse(_)

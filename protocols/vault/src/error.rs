@@ -152,6 +152,7 @@ fn from_gateway(error: &GatewayError) -> (StatusCode, String) {
         GatewayError::Body(BodyError::Incomplete | BodyError::TimedOut) => {
             (StatusCode::BAD_REQUEST, "the request body is incomplete")
         }
+        GatewayError::NotMigrated => (StatusCode::SERVICE_UNAVAILABLE, gateway::NOT_MIGRATED),
         GatewayError::Redirect { .. }
         | GatewayError::UnsupportedByLeader
         | GatewayError::LegacyResponse(_) => {

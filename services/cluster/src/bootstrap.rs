@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use hsm::{HsmError, Slot};
 use model::{
-    ACCESS_FORMAT, AUTO_BOOTSTRAP_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST,
-    KekEpoch, Member, MembershipState, NewEpoch, Principal, RecordFounding, SwitchFormat, Token,
+    BeginAccess, BeginAudit, Change, Command, EpochState, KekEpoch, Member, MembershipState,
+    NewEpoch, Principal, RecordFounding, SwitchFormat, Token,
 };
 use model_types::{ClusterId, Epoch, KekId, Lineage, MemberRole, Minting, NodeId, TokenRole};
-use pipeline::{EntropyError, Environment, MintedToken, mint};
+use pipeline::{AuditLogOptions, EntropyError, Environment, MintedToken, mint};
 use raft_store::ProposeError;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -38,10 +38,6 @@ pub enum InitError {
     Operators(#[from] trust::OperatorSetError),
     #[error("the operators: {0}")]
     Parameters(#[from] BootstrapConfigError),
-    #[error(
-        "`format_max` must be at least {AUTO_BOOTSTRAP_FORMAT} to bootstrap a cluster automatically"
-    )]
-    OldFormat,
     #[error("the first member: {0}")]
     Member(#[from] StatementError),
     #[error("the cluster's CA: {0}")]
@@ -135,9 +131,6 @@ pub async fn plan_auto_bootstrap(
     me: &JoiningNode,
     auto_bootstrap: &AutoBootstrap,
 ) -> Result<BootstrapPlan, InitError> {
-    if me.format_max < AUTO_BOOTSTRAP_FORMAT {
-        return Err(InitError::OldFormat);
-    }
     let environment = auto_bootstrap.environment();
     let parameters = auto_bootstrap.bootstrap_parameters()?;
     let prepared = prepare_with_lineage(environment, slot, me, parameters.pinned.lineage).await?;
@@ -209,27 +202,41 @@ async fn build_plan(
     })
 }
 
-/// Commits the bootstrap entries to a newly created replica and switches it to the state format
-/// `format`.
+/// The choices that are fixed when a cluster is created.
+#[derive(Clone, Debug)]
+pub struct NewClusterOptions {
+    pub format: u16,
+    pub minting: Minting,
+    pub audit: AuditLogOptions,
+}
+
+/// Commits the bootstrap entries to a newly created replica. The cluster then needs no migration.
 pub async fn start(
     environment: &Environment,
     replica: &Replica,
     plan: &BootstrapPlan,
-    format: u16,
-    minting: Minting,
+    NewClusterOptions { format, minting, audit }: NewClusterOptions,
     limit: Duration,
 ) -> Result<(), InitError> {
-    let deadline = Instant::now() + limit;
+    let AuditLogOptions { name, segment_level } = audit;
+    let mut changes = vec![SwitchFormat { to: format }.into(), BeginAccess { minting }.into()];
+    changes.extend(plan.extra_changes.iter().cloned());
+    changes.push(BeginAudit { name, segment_level }.into());
+    initialise(environment, replica, plan, changes, Instant::now() + limit).await
+}
+
+/// Commits a cluster's first entry, which has the oldest state format, and then `changes`.
+pub(crate) async fn initialise(
+    environment: &Environment,
+    replica: &Replica,
+    plan: &BootstrapPlan,
+    changes: Vec<Change>,
+    deadline: Instant,
+) -> Result<(), InitError> {
     replica.initialise().await.map_err(|error| InitError::Replica(error.to_string()))?;
     commit(environment, replica, plan.initialise.as_ref().clone().into(), deadline).await?;
-    if format > FORMAT_OLDEST {
-        commit(environment, replica, SwitchFormat { to: format }.into(), deadline).await?;
-    }
-    if format >= ACCESS_FORMAT {
-        commit(environment, replica, BeginAccess { minting }.into(), deadline).await?;
-    }
-    for change in &plan.extra_changes {
-        commit(environment, replica, change.clone(), deadline).await?;
+    for change in changes {
+        commit(environment, replica, change, deadline).await?;
     }
     Ok(())
 }

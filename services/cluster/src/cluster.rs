@@ -51,7 +51,7 @@ use crate::status::overview::StatusService;
 use crate::status::poller::StatusPoller;
 use crate::status::standbys::StandbyMonitor;
 use crate::token_cleanup::TokenSweeper;
-use crate::upgrade::FormatPoller;
+use crate::upgrade::Upgrade;
 use crate::wake::ReconcilerWaker;
 
 /// Startup options for the background tasks.
@@ -104,6 +104,7 @@ pub struct ClusterServices {
     pub auto_admission: AutoAdmission,
     pub takeover: OperatorTakeover,
     pub removal_detector: RemovalDetector,
+    pub upgrade: Upgrade,
     /// Handles RPCs from other nodes.
     pub peer_handler: PeerHandler,
     background: BackgroundTasks,
@@ -119,7 +120,6 @@ struct BackgroundTasks {
     peer_client: PeerClient,
     reporter: MemberReporter,
     status_poller: StatusPoller,
-    formats: FormatPoller,
     observer: StateObserver,
     generator: EpochGenerator,
     damaged: DamagedVersions,
@@ -170,13 +170,14 @@ impl ClusterServices {
             scaling.clone(),
         );
 
-        let formats = FormatPoller::new(handles.clone(), peer_client.clone(), wake.clone());
+        let warnings = condition.warnings().clone();
+        let upgrade =
+            Upgrade::new(handles.clone(), peer_client.clone(), leadership.clone(), warnings);
         let generator = EpochGenerator::new(handles.clone(), unwrapper.clone());
         let observer = StateObserver::new(
             handles.clone(),
             unwrapper.clone(),
             roster.clone(),
-            formats.clone(),
             damaged.clone(),
             rejected_shares,
         );
@@ -263,7 +264,7 @@ impl ClusterServices {
             handles: handles.clone(),
             roster: roster.clone(),
             status_poller: status_poller.clone(),
-            formats: formats.clone(),
+            upgrade: upgrade.clone(),
             damaged: damaged.clone(),
             drain: drain.clone(),
             backups: scheduled.clone(),
@@ -334,6 +335,7 @@ impl ClusterServices {
             auto_admission,
             takeover,
             removal_detector,
+            upgrade,
             peer_handler,
             background: BackgroundTasks {
                 handles,
@@ -343,7 +345,6 @@ impl ClusterServices {
                 peer_client,
                 reporter,
                 status_poller,
-                formats,
                 observer,
                 generator,
                 damaged,
@@ -413,21 +414,27 @@ impl ClusterServices {
             status_poller: status_poller.clone(),
             condition: self.condition.clone(),
         };
+        // A node that cannot serve waits two election timeouts before it campaigns, so that one that
+        // can has two chances to win first.
+        let campaign_delay = options.election_max * 2;
+        let spawn = |task: BoxFuture<'static, ()>| tokio::spawn(until_stopped(stop, task));
+        let spawn_once_migrated = |task| spawn(self.upgrade.once_migrated(task));
         let mut tasks = vec![
-            tokio::spawn(until_stopped(stop, reconciler.run())),
-            tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
-            tokio::spawn(until_stopped(stop, self.condition.clone().warn_about_mismatches())),
-            tokio::spawn(until_stopped(stop, divergence.run())),
-            tokio::spawn(until_stopped(stop, introducer.run())),
-            tokio::spawn(until_stopped(stop, outages.run())),
-            tokio::spawn(until_stopped(stop, self.purges.clone().run(options.old_data.clone()))),
+            spawn(self.upgrade.clone().run(campaign_delay).boxed()),
+            spawn_once_migrated(reconciler.run().boxed()),
+            spawn(self.condition.clone().warn_while_fenced().boxed()),
+            spawn(self.condition.clone().warn_about_mismatches().boxed()),
+            spawn(divergence.run().boxed()),
+            spawn(introducer.run().boxed()),
+            spawn(outages.run().boxed()),
+            spawn_once_migrated(self.purges.clone().run(options.old_data.clone()).boxed()),
         ];
         let is_arbiter = handles.local.node().is_arbiter();
         ARBITER.set(is_arbiter);
         if is_arbiter {
             // Give the other voters one more election to find a leader among themselves.
             let arbiter = run_as_arbiter(self.leadership.clone(), options.election_max);
-            tasks.push(tokio::spawn(until_stopped(stop, arbiter)));
+            tasks.push(spawn(arbiter.boxed()));
             return tasks;
         }
         let fitness = FitnessMonitor::new(
@@ -435,9 +442,7 @@ impl ClusterServices {
             unwrapper,
             self.condition.clone(),
             self.leadership.clone(),
-            // A node with a failed HSM waits two election timeouts before it campaigns, so that a
-            // healthy node has two chances to win first.
-            options.election_max * 2,
+            campaign_delay,
         );
         // Two round trips, for a vote and the first heartbeat, must fit within the election
         // timeout.
@@ -455,29 +460,28 @@ impl ClusterServices {
         };
         let token_sweeper = TokenSweeper::new(handles);
         tasks.extend([
-            tokio::spawn(until_stopped(stop, self.overview.follow_ups.clone().publish_metric())),
-            tokio::spawn(until_stopped(stop, fitness.run())),
-            tokio::spawn(until_stopped(stop, self.backups.recorder.clone().run())),
-            tokio::spawn(until_stopped(stop, self.doctor.clone().publish_metrics())),
-            tokio::spawn(until_stopped(stop, log_clock.run())),
-            tokio::spawn(until_stopped(stop, self.peer_handler.preferred_zone.clone().run())),
-            tokio::spawn(until_stopped(
-                stop,
-                self.background.name_validator.clone().wait_for_allowlist(),
-            )),
-            tokio::spawn(until_stopped(stop, token_sweeper.run())),
-            tokio::spawn(until_stopped(stop, self.background.formats.clone().watch())),
-            tokio::spawn(until_stopped(stop, self.cluster_ca.clone().run())),
+            spawn_once_migrated(self.overview.follow_ups.clone().publish_metric().boxed()),
+            spawn_once_migrated(fitness.run().boxed()),
+            spawn_once_migrated(self.backups.recorder.clone().run().boxed()),
+            spawn_once_migrated(self.doctor.clone().publish_metrics().boxed()),
+            // Proposals need the replicated clock, so the migration does too.
+            spawn(log_clock.run().boxed()),
+            spawn_once_migrated(self.peer_handler.preferred_zone.clone().run().boxed()),
+            spawn_once_migrated(
+                self.background.name_validator.clone().wait_for_allowlist().boxed(),
+            ),
+            spawn_once_migrated(token_sweeper.run().boxed()),
+            spawn_once_migrated(self.cluster_ca.clone().run().boxed()),
             tokio::spawn(self.background.scheduled.clone().run(stop.clone()).boxed()),
-            tokio::spawn(until_stopped(stop, self.background.scaling.clone().run())),
-            tokio::spawn(until_stopped(stop, monitor.run())),
-            tokio::spawn(until_stopped(stop, self.overview.standbys.clone().run())),
-            tokio::spawn(until_stopped(stop, self.takeover.clone().claim_first_token())),
+            spawn_once_migrated(self.background.scaling.clone().run().boxed()),
+            spawn_once_migrated(monitor.run().boxed()),
+            spawn_once_migrated(self.overview.standbys.clone().run().boxed()),
+            spawn_once_migrated(self.takeover.clone().claim_first_token().boxed()),
         ]);
         if let Some(certificate) = &options.certificate {
             self.certificates.check_initial_certificate(certificate.current_pem.as_deref());
             let renew = self.certificates.clone().renew(certificate.clone());
-            tasks.push(tokio::spawn(until_stopped(stop, renew)));
+            tasks.push(spawn_once_migrated(renew.boxed()));
         }
         tasks
     }

@@ -28,7 +28,7 @@ use crate::status::poller::{PollError, StatusPoller};
 
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Short, because a leader of last resort serves no request.
-const LAST_RESORT_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const LAST_RESORT_INTERVAL: Duration = Duration::from_millis(20);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Transfers leadership to the most suitable voter.
@@ -142,14 +142,19 @@ impl Leadership {
     /// replicate its log: an arbiter, or a node whose state has diverged.
     async fn hand_over_at_once(&self) {
         while self.is_leader() {
-            let mut candidates = self.candidates();
-            // Polling the voters of a lost site would take a whole timeout.
-            candidates.retain(|candidate| candidate.matched > 0);
-            // Even a voter with a failed HSM is a better leader, because it serves revocations.
-            if let Some(node) = self.choose(candidates, |_, status| status.is_some()).await {
-                self.hand_over_to(node).await;
-            }
+            self.hand_over_to_any_voter().await;
             tokio::time::sleep(LAST_RESORT_INTERVAL).await;
+        }
+    }
+
+    /// Makes one attempt to hand over to the best voter that responds, even if it is not fit.
+    pub(crate) async fn hand_over_to_any_voter(&self) {
+        let mut candidates = self.candidates();
+        // Polling the voters of a lost site would take a whole timeout.
+        candidates.retain(|candidate| candidate.matched > 0);
+        // Even a voter with a failed HSM is a better leader, because it serves revocations.
+        if let Some(node) = self.choose(candidates, |_, status| status.is_some()).await {
+            self.hand_over_to(node).await;
         }
     }
 

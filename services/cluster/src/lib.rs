@@ -48,8 +48,8 @@ pub use backup::{
     AuditArchive, BackupSchedule, BackupService, BackupStream, BackupView, ContinuousView,
 };
 pub use bootstrap::{
-    BootstrapPlan, FIRST_NODE, InitError, PreparedBootstrap, bootstrap_token, new_cluster_id,
-    plan_auto_bootstrap, plan_bootstrap, prepare, start,
+    BootstrapPlan, FIRST_NODE, InitError, NewClusterOptions, PreparedBootstrap, bootstrap_token,
+    new_cluster_id, plan_auto_bootstrap, plan_bootstrap, prepare, start,
 };
 pub use cluster::{ClusterServices, TaskOptions};
 pub use cluster_ca::{
@@ -85,4 +85,4 @@ pub use status::fleet::{Fleet, FleetHealth};
 pub use status::overview::{ClusterStatus, KekStatus, StatusService};
 pub use status::poller::NodeView;
 pub use status::protection::SEALED_PIN_REMARK;
-pub use upgrade::{FormatSwitch, UpgradeBlocker};
+pub use upgrade::{FormatSwitch, Upgrade, UpgradeBlocker};

@@ -57,7 +57,9 @@ use wrapping::Unwrapper;
 
 use self::full_disks::TestDisk;
 use self::network::{HostNameProbe, Network};
-use self::node::{RestartInfo, TestNode, assemble, joining_node, open_slot, token_path};
+use self::node::{
+    RestartInfo, TestNode, assemble, assemble_with, joining_node, open_slot, token_path,
+};
 use self::peer_service::{CutLinks, TestPeerService};
 use super::*;
 use crate::peer::client::PeerClient;
@@ -88,7 +90,20 @@ impl TestCluster {
         Self::single_node_with_format(model::FORMAT).await
     }
 
-    async fn single_node_with_format(format_max: u16) -> Self {
+    async fn single_node_with_format(format: u16) -> Self {
+        let audit = pipeline::AuditLogOptions::default();
+        let options = NewClusterOptions { format, minting: Minting::Within, audit };
+        Self::bootstrap(format, async |environment, replica, plan| {
+            start(environment, replica, plan, options, TEST_TIMEOUT).await.unwrap();
+        })
+        .await
+    }
+
+    /// Starts a first node, whose log `commit` begins.
+    async fn bootstrap(
+        format_max: u16,
+        commit: impl AsyncFnOnce(&Environment, &Replica, &BootstrapPlan),
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let operator = OperatorKey::generate().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -99,11 +114,10 @@ impl TestCluster {
         let roster = Roster::new(FIRST_NODE, plan.pinned.clone(), vec![plan.member.clone()]);
         let home = dir.path().join("n1");
         let network = Network::Loopback(listener);
+        let commit = async |replica: &Replica| commit(&environment, replica, &plan).await;
         let node =
-            assemble(home, slot, &me, FIRST_NODE, plan.cluster, roster, network).await.unwrap();
-        start(&environment, node.replica(), &plan, me.format_max, Minting::Within, TEST_TIMEOUT)
-            .await
-            .unwrap();
+            assemble_with(home, slot, &me, FIRST_NODE, plan.cluster, roster, network, commit);
+        let node = Box::pin(node).await.unwrap();
         let token = plan.token.clone();
         Self {
             dir,
@@ -316,9 +330,7 @@ impl TestCluster {
                 let status = node.replica().status();
                 let has_converged = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
-                    if cluster.format >= model::LIFECYCLE_FORMAT {
-                        view::key(view, &Namespace::system(), "lineage").unwrap()?;
-                    }
+                    view::key(view, &Namespace::system(), "lineage").unwrap()?;
                     let is_removed = |node: &NodeId| {
                         view::member(view, *node)
                             .unwrap()

@@ -1,37 +1,48 @@
-//! Polls members for the newest state format that they support.
+//! Changes the state format. No other service tells the released formats apart.
 //!
-//! The Raft log starts at the oldest format, and a new cluster immediately switches to the newest
-//! that its first node supports. Later switches require support from all members, including
-//! learners. A member that does not recognize the query supports only the oldest format. An
-//! unreachable member blocks the switch.
+//! A node replays every format, but serves only from [`model::FORMAT_SERVED`]. An older cluster first
+//! migrates to it, for which a majority of the voters suffices (see [`migration`]). Later switches
+//! need the support of all members, including learners, so that a cluster can be rolled back until
+//! its last node is upgraded. An unreachable member blocks them.
+
+mod migration;
+
+pub(crate) use migration::migration_reason;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::{FORMAT_OLDEST, view};
+use futures_util::future::BoxFuture;
+use model::SwitchFormat;
 use model_types::NodeId;
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use transport::{CallError, PeerRejection};
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::handles::Handles;
+use crate::leadership::Leadership;
 use crate::lock::lock;
 use crate::peer::client::PeerClient;
 use crate::protocol::{MemberRequest, MemberResponse};
-use crate::wake::ReconcilerWaker;
+use crate::status::condition::Warnings;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tracks which versions of the replicated state's format each member supports. Clones share the
-/// same data.
+/// Migrates an older cluster, and switches to newer state formats. Clones share state.
 #[derive(Clone, Debug)]
-pub(crate) struct FormatPoller {
+pub struct Upgrade {
     handles: Handles,
     peer_client: PeerClient,
-    wake: ReconcilerWaker,
-    /// The newest state format that each member supports. Empty unless an upgrade is pending.
+    leadership: Leadership,
+    warnings: Warnings,
+    /// The newest state format of each member that responded to the last poll of the migration.
     supported: Arc<Mutex<BTreeMap<NodeId, u16>>>,
+    /// Set once the migration has stopped deciding whether this node campaigns.
+    has_migrated: watch::Sender<bool>,
 }
 
 /// A pending switch to a newer state format, and the members that block it, if any.
@@ -65,45 +76,81 @@ pub(crate) fn pending_switch(
     Some(FormatSwitch { to, waits_for: members.filter_map(blocker).collect() })
 }
 
-impl FormatPoller {
-    pub(crate) fn new(handles: Handles, peer_client: PeerClient, wake: ReconcilerWaker) -> Self {
-        Self { handles, peer_client, wake, supported: Arc::default() }
+/// Returns the newest format that all `members` support, if it is newer than `current`.
+fn next_format(
+    current: u16,
+    members: impl Iterator<Item = NodeId>,
+    supported: &BTreeMap<NodeId, u16>,
+) -> Option<u16> {
+    members.map(|node| supported.get(&node).copied()).min()?.filter(|format| *format > current)
+}
+
+impl Upgrade {
+    pub(crate) fn new(
+        handles: Handles,
+        peer_client: PeerClient,
+        leadership: Leadership,
+        warnings: Warnings,
+    ) -> Self {
+        let has_migrated = watch::Sender::default();
+        Self { handles, peer_client, leadership, warnings, supported: Arc::default(), has_migrated }
     }
 
-    pub(crate) fn supported(&self) -> BTreeMap<NodeId, u16> {
-        lock(&self.supported).clone()
+    /// Delays a background task until the state is migrated.
+    pub fn once_migrated(&self, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
+        let mut has_migrated = self.has_migrated.subscribe();
+        Box::pin(async move {
+            if has_migrated.wait_for(|has_migrated| *has_migrated).await.is_ok() {
+                task.await;
+            }
+        })
     }
 
-    /// Background task that asks the members which state formats they support, so that the leader
-    /// can finish an upgrade. Only a leader that supports a newer format than the current one asks.
-    pub(crate) async fn watch(self) {
+    /// Background task that migrates the cluster, and then switches to newer formats while this node
+    /// leads. `campaign_delay` is how long a node that cannot migrate leaves elections to the others.
+    pub(crate) async fn run(self, campaign_delay: Duration) {
+        let watch_members = async {
+            loop {
+                let supported = self.poll(RPC_TIMEOUT).await;
+                *lock(&self.supported) = supported;
+                pipeline::next_poll(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.migrate(campaign_delay) => {}
+            () = watch_members => {}
+        }
+        self.has_migrated.send_replace(true);
         loop {
-            let format = self.handles.local.read(|view| view::cluster(view));
-            let behind = |format| format < self.handles.local.node().format_max;
-            let supported = match format {
-                Ok(Some(cluster)) if self.handles.local.is_leader() && behind(cluster.format) => {
-                    self.poll(RPC_TIMEOUT).await
-                }
-                Ok(_) | Err(_) => BTreeMap::new(),
-            };
-            let before = std::mem::replace(&mut *lock(&self.supported), supported.clone());
-            if before != supported {
-                self.wake.notify();
+            if let Err(error) = self.switch_format().await {
+                tracing::warn!(%error, "the switch to a newer state format will be retried");
             }
             pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 
+    async fn switch_format(&self) -> Result<(), Error> {
+        let local = &self.handles.local;
+        let current = local.state_format()?;
+        if current >= local.node().format_max || !local.is_leader() || local.node().is_arbiter() {
+            return Ok(());
+        }
+        let supported = self.poll(RPC_TIMEOUT).await;
+        // List the members after the poll, so that one that has joined meanwhile blocks the switch.
+        let members = self.peer_client.others().chain([local.node_id()]);
+        let Some(to) = next_format(current, members, &supported) else { return Ok(()) };
+        self.handles.system.commit(SwitchFormat { to }, Instant::now() + COMMIT_TIMEOUT).await
+    }
+
+    /// Returns the newest state format of this node, and of each member that responds in time.
     pub(crate) async fn poll(&self, limit: Duration) -> BTreeMap<NodeId, u16> {
         let mut formats =
             BTreeMap::from([(self.handles.local.node_id(), self.handles.local.node().format_max)]);
         for (node, response) in self.peer_client.broadcast(|| MemberRequest::Format, limit).await {
-            let format_max = match response {
-                Ok(MemberResponse::Format { most: format_max }) => format_max,
-                Err(CallError::Rejected(PeerRejection::Invalid(_))) => FORMAT_OLDEST,
-                Ok(_) | Err(_) => continue,
-            };
-            formats.insert(node, format_max);
+            if let Ok(MemberResponse::Format { most }) = response {
+                formats.insert(node, most);
+            }
         }
         formats
     }
@@ -128,5 +175,19 @@ mod tests {
         let blocked = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));
         assert_eq!(blocked, Some(FormatSwitch { to: 2, waits_for }));
         assert_eq!(pending_switch(1, members(), &supported(&[(1, 1), (2, 1)])), None);
+    }
+
+    #[test]
+    fn a_switch_needs_every_member() {
+        for (case, supported, next) in [
+            ("all support it", &[(1, 8), (2, 8), (3, 8)][..], Some(8)),
+            ("one supports a later one", &[(1, 8), (2, 9), (3, 8)], Some(8)),
+            ("one is older", &[(1, 8), (2, 8), (3, 7)], None),
+            ("one is absent", &[(1, 8), (2, 8)], None),
+            ("a removed node is older", &[(1, 8), (2, 8), (3, 8), (4, 7)], Some(8)),
+        ] {
+            let supported = supported.iter().map(|(node, max)| (NodeId(*node), *max)).collect();
+            assert_eq!(next_format(7, (1..=3).map(NodeId), &supported), next, "{case}");
+        }
     }
 }

@@ -40,8 +40,6 @@ pub(crate) struct ObservedState {
     pub(crate) escrowed: BTreeSet<KitId>,
     /// Whether a member has asked for a new KEK, because its copy of the latest one does not unwrap.
     pub(crate) is_latest_rejected: bool,
-    /// The newest state format that each member supports, for the members that responded.
-    pub(crate) formats: BTreeMap<NodeId, u16>,
     /// Set if this cluster was restored or recovered from an earlier cluster.
     pub(crate) succession: Option<Succession>,
     pub(crate) policy: KekPolicy,
@@ -95,13 +93,6 @@ impl ObservedState {
             .filter(|statement| !statement.is_arbiter())
             .map(|statement| (statement.node, statement.enrolment.clone()))
             .collect()
-    }
-
-    /// Returns a newer state format if every member, including learners, supports it.
-    pub(crate) fn next_format(&self) -> Option<u16> {
-        let format_max = |member: &Member| self.formats.get(&member.node).copied().unwrap_or(0);
-        let format_max = self.verified_members().map(format_max).min()?;
-        (format_max > self.cluster.format).then_some(format_max)
     }
 
     /// Returns whether a new KEK is needed: members or recovery kits have changed, or the latest

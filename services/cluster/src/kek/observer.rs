@@ -22,7 +22,6 @@ use super::{outgoing, verified_kits};
 use crate::handles::Handles;
 use crate::lock::lock;
 use crate::membership::roster::Roster;
-use crate::upgrade::FormatPoller;
 
 /// Collects the input to the KEK reconciler. Clones share its caches.
 #[derive(Clone, Debug)]
@@ -33,7 +32,6 @@ struct Inner {
     handles: Handles,
     unwrapper: Unwrapper,
     roster: Arc<Roster>,
-    formats: FormatPoller,
     damaged: DamagedVersions,
     rejected_shares: RejectedShares,
     presence: KekPresence,
@@ -63,7 +61,6 @@ impl StateObserver {
         handles: Handles,
         unwrapper: Unwrapper,
         roster: Arc<Roster>,
-        formats: FormatPoller,
         damaged: DamagedVersions,
         rejected_shares: RejectedShares,
     ) -> Self {
@@ -71,7 +68,6 @@ impl StateObserver {
             handles,
             unwrapper,
             roster,
-            formats,
             damaged,
             rejected_shares,
             presence: KekPresence::default(),
@@ -126,7 +122,6 @@ impl StateObserver {
             kits: stored.kits.iter().filter_map(verified_kits::kit_id).collect(),
             verified_kits: lock(&self.0.kits).get(&pinned, &stored.kits),
             escrowed: stored.escrowed,
-            formats: self.0.formats.supported(),
             succession: stored.succession,
             policy: stored.policy,
             wraps: stored.wraps,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hsm::HsmError;
-use model::{KekEpoch, MembershipState, RetireEpoch, SwitchFormat};
+use model::{KekEpoch, MembershipState, RetireEpoch};
 use model_types::{Epoch, NodeId};
 use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
@@ -169,11 +169,6 @@ impl Reconciler {
                     tracing::info!(node = node.0, name, "removed from the cluster");
                 }
                 map_membership_result(removed)
-            }
-            ReconcileStep::SwitchFormat(to) => {
-                self.handles.system.commit(SwitchFormat { to }, deadline).await?;
-                tracing::info!(format = to, "switched to a newer state format");
-                Ok(())
             }
             ReconcileStep::AddLearner(node) => {
                 // A member that is being removed can leave Raft before its record says so.

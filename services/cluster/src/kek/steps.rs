@@ -24,7 +24,6 @@ pub(crate) enum ReconcileStep {
     // Only the leader performs the steps from here on.
     HandOver,
     RemoveFromRaft(NodeId),
-    SwitchFormat(u16),
     AddLearner(NodeId),
     MakeEpoch,
     Promote(NodeId),
@@ -92,7 +91,6 @@ fn leader_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
             });
         }
     }
-    steps.extend(observed.next_format().map(ReconcileStep::SwitchFormat));
     for member in observed.verified_members().filter(|member| !in_raft(&member.node)) {
         steps.push(ReconcileStep::AddLearner(member.node));
     }

@@ -208,7 +208,7 @@ impl PeerClient {
         Some(Time(self.handles.local.now().0.saturating_sub(ago)))
     }
 
-    fn others(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> {
         let me = self.handles.local.node_id();
         self.roster.peers().into_keys().filter(move |node| *node != me)
     }

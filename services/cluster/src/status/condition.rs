@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{MembershipState, StateReadError, view};
+use model::{MembershipState, view};
 use model_types::{MemberRole, NodeId};
 use raft_store::{DiskStatus, StorageState};
 use tokio::sync::watch;
@@ -23,6 +23,7 @@ use crate::divergence::DIVERGED_MESSAGE;
 use crate::handles::Handles;
 use crate::protocol::{NodeRecovery, NodeStatus, Phase, Role};
 use crate::status::lag::is_caught_up;
+use crate::upgrade::migration_reason;
 
 /// How long a node stays ready without a leader. A normal election finishes within this time.
 const LEADERLESS_GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -204,10 +205,12 @@ impl NodeCondition {
         let replica = &self.0.handles.replica;
         if replica.is_diverged() {
             Some(DIVERGED_MESSAGE.into())
+        } else if let Some(reason) = migration_reason(&self.0.handles) {
+            Some(reason)
         } else if !replica.had_leader_within(LEADERLESS_GRACE_PERIOD) {
             let outage = self.0.outage.borrow().clone();
             Some(outage.unwrap_or_else(|| "it is waiting for a leader".into()))
-        } else if !replica.is_recovered() {
+        } else if !replica.is_recovered() || !self.0.handles.local.is_migrated() {
             Some("it is catching up with the leader's log".into())
         } else if !self.0.certified.load(Ordering::Relaxed) {
             Some("it is waiting for its certificate from the cluster's CA".into())
@@ -284,6 +287,7 @@ impl NodeCondition {
             && !self.is_duplicate()
             && replica.had_leader_within(LEADERLESS_GRACE_PERIOD)
             && replica.is_recovered()
+            && self.0.handles.local.is_migrated()
     }
 
     /// Returns whether load balancers should send requests here. A node that was asked to drain is
@@ -329,29 +333,19 @@ impl NodeCondition {
         let healthy = unwrapper.is_healthy()
             && !handles.local.node().is_arbiter()
             && !handles.replica.is_diverged()
+            && handles.local.is_migrated()
             && handles.local.knows_recent_operations()
             && self.fence_reason().is_none()
             && !self.is_draining()
             && !self.0.drain_state.is_requested()
             && handles.replica.storage().state == StorageState::Ok;
-        let records = handles.local.read(|view| {
-            let cluster = view::cluster(view)?;
-            Ok::<_, StateReadError>((
-                cluster.is_some(),
-                view::member(view, handles.local.node_id())?,
-            ))
+        let member = handles.local.read(|view| view::member(view, handles.local.node_id()));
+        let is_admitted = member.is_ok_and(|member| {
+            member.is_none_or(|member| {
+                member.standing == MembershipState::Admitted && member.has_vote()
+            })
         });
-        match records {
-            // The cluster is not initialized yet, so there is no KEK to check for.
-            Ok((false, _)) => healthy,
-            Ok((true, member)) => {
-                let admitted = member.is_none_or(|member| {
-                    member.standing == MembershipState::Admitted && member.has_vote()
-                });
-                healthy && admitted && unwrapper.holds_all()
-            }
-            Err(_) => false,
-        }
+        healthy && is_admitted && unwrapper.holds_all()
     }
 
     /// Builds the status that this node reports to other members.

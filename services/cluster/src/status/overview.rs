@@ -27,7 +27,7 @@ use crate::protocol::{DrainBlockers, NodeRecovery};
 use crate::status::follow_ups::FollowUps;
 use crate::status::poller::{BROADCAST_TIMEOUT, NodeView, StatusPoller};
 use crate::status::standbys::StandbyMonitor;
-use crate::upgrade::{FormatPoller, FormatSwitch, pending_switch};
+use crate::upgrade::{FormatSwitch, Upgrade, pending_switch};
 
 /// Serves the cluster status.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub struct StatusService {
     pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) status_poller: StatusPoller,
-    pub(crate) formats: FormatPoller,
+    pub(crate) upgrade: Upgrade,
     pub(crate) damaged: DamagedVersions,
     pub(crate) drain: DrainCoordinator,
     pub(crate) backups: ScheduledBackups,
@@ -169,7 +169,7 @@ impl StatusService {
         let (survey, backups, formats, recoveries, leaving, warnings, log_starts) = tokio::join!(
             self.status_poller.survey(),
             self.backups.view(),
-            self.formats.poll(BROADCAST_TIMEOUT),
+            self.upgrade.poll(BROADCAST_TIMEOUT),
             self.status_poller.recoveries(),
             self.drain.draining_members(),
             self.status_poller.warnings(),

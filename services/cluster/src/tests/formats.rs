@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use model::DropKit;
+use model::{BeginAccess, BeginAudit, Change, FORMAT_SERVED, SwitchFormat};
 use tokio::task::JoinHandle;
 
 use super::*;
@@ -126,7 +126,7 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_format_is_switched_when_the_last_member_reads_it() {
-    let mut cluster = TestCluster::single_node_with_format(1).await;
+    let mut cluster = TestCluster::single_node_with_format(FORMAT_SERVED).await;
     cluster.admit("n2").await;
     cluster.admit("n3").await;
     cluster.wait_until("three vote and hold one epoch", |cluster| cluster.is_steady(3)).await;
@@ -142,14 +142,9 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     // the old format.
     let load = cluster.load(&[2, 3]);
     load.wait_for_more(20).await;
-    let kit = DropKit { id: model_types::KitId([1; 16]) };
-    let deadline = Instant::now() + TEST_TIMEOUT;
-    let early =
-        cluster.leader().handles.system.commit(UncheckedChange(kit), deadline).await.unwrap_err();
-    assert!(early.to_string().contains("needs format 2"), "{early}");
     // Wait longer than the leader's interval for polling the supported formats.
     tokio::time::sleep(Duration::from_millis(1_200)).await;
-    assert_eq!([1, 2, 3].map(|node| cluster.format(node)), [1, 1, 1]);
+    assert_eq!([1, 2, 3].map(|node| cluster.format(node)), [FORMAT_SERVED; 3]);
     load.end().await;
     cluster.assert_digests_match().await;
 
@@ -167,7 +162,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     cluster.assert_digests_match().await;
 
     // After the switch, a node limited to the old state format can neither join nor restart.
-    let old = JoiningNode { format_max: 1, ..joining_node("n4", &listener().await) };
+    let old = JoiningNode { format_max: FORMAT_SERVED, ..joining_node("n4", &listener().await) };
     let slot = open_slot(cluster.dir.path(), "n4");
     let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let text = cluster.join_token().await;
@@ -175,7 +170,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
         join(&slot, &text, &addresses, &old, Instant::now() + TEST_TIMEOUT, |_| ()).await;
     let Err(JoinError::Rejected(reason)) = rejected else { panic!("{rejected:?}") };
     let newest = model::FORMAT;
-    let expected = format!("format {newest} is in force, this node reads up to format 1");
+    let expected =
+        format!("format {newest} is in force, this node reads up to format {FORMAT_SERVED}");
     assert!(reason.starts_with(&expected), "{reason}");
     slot.close().await;
 
@@ -186,12 +182,12 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     node.stop().await;
     let home = cluster.dir.path().join("n1");
     let config = raft_store::Config::new(home, NodeId(1), id, pinned.lineage);
-    let config = raft_store::Config { segment_bytes: 1 << 20, format_max: 1, ..config };
+    let config = raft_store::Config { segment_bytes: 1 << 20, format_max: FORMAT_SERVED, ..config };
     let roster = Arc::new(Roster::new(NodeId(1), pinned, vec![]));
     let rejected = Replica::open(config, peers, roster).await.map(drop).unwrap_err();
-    // A node that supports only state format 1 must refuse to open the upgraded data, whether the
+    // A node that supports only the older state format must refuse to open the upgraded data, whether the
     // upgrade has been applied or is still only in its Raft log.
-    assert!(rejected.to_string().contains("reads up to format 1"), "{rejected}");
+    assert!(rejected.to_string().contains("reads up to format 7"), "{rejected}");
     cluster.stop().await;
 }
 
@@ -204,4 +200,34 @@ async fn new_cluster_uses_the_newest_format() {
     let cluster = TestCluster::single_node().await;
     assert_eq!(cluster.format(1), model::FORMAT);
     cluster.stop().await;
+}
+
+/// A leader can die after any step. Its successor finds the steps that it had committed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migration_continues_after_any_step() {
+    let pipeline::AuditLogOptions { name, segment_level } = pipeline::AuditLogOptions::default();
+    let steps: [Change; 3] = [
+        SwitchFormat { to: FORMAT_SERVED }.into(),
+        BeginAudit { name, segment_level }.into(),
+        BeginAccess { minting: Minting::Open }.into(),
+    ];
+    for done in 0..=steps.len() {
+        let cluster = TestCluster::bootstrap(model::FORMAT, async |environment, replica, plan| {
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            let committed = steps[..done].to_vec();
+            bootstrap::initialise(environment, replica, plan, committed, deadline).await.unwrap();
+        });
+        let cluster = cluster.await;
+        let is_done = |cluster: &TestCluster| {
+            cluster.nodes[&1].condition.can_serve() && cluster.format(1) == model::FORMAT
+        };
+        cluster.wait_until("the node serves in the newest format", is_done).await;
+        let access = cluster.nodes[&1].replica().read(|view| view::access(view)).unwrap();
+        assert_eq!(access.map(|access| access.minting), Some(Minting::Open), "after {done} steps");
+        let new = default_key("k");
+        let create = async |context: &mut _| cluster.keys().create_key(context, &new).await;
+        let context = cluster.key_context(Action::CreateKey, "k");
+        cluster.leader().with_retries(context, create).await.unwrap();
+        cluster.stop().await;
+    }
 }

@@ -95,6 +95,21 @@ pub(super) async fn assemble(
     roster: Roster,
     network: Network,
 ) -> Result<TestNode, OpenError> {
+    assemble_with(dir, slot, me, id, cluster, roster, network, async |_| ()).await
+}
+
+/// Like [`assemble`], and calls `bootstrap` before the background tasks start.
+#[expect(clippy::too_many_arguments, reason = "they are those of `assemble`, and one more")]
+pub(super) async fn assemble_with(
+    dir: PathBuf,
+    slot: Slot,
+    me: &JoiningNode,
+    id: NodeId,
+    cluster: model_types::ClusterId,
+    roster: Roster,
+    network: Network,
+    bootstrap: impl AsyncFnOnce(&Replica),
+) -> Result<TestNode, OpenError> {
     let schedule = backups::schedule_of(&dir);
     let config = raft_store::Config::new(dir, id, cluster, roster.lineage());
     // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
@@ -123,6 +138,7 @@ pub(super) async fn assemble(
     };
     let NodeParts { roster, peers, handles, pipeline, unwrapper, services } =
         node.assemble().await?;
+    bootstrap(&handles.replica).await;
     let pipeline::Pipeline { local, requests, operations, system, recorder } = pipeline;
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
     let keys = KeyService::new(local, requests, operations, system, unwrapper.clone(), cache);

@@ -247,7 +247,6 @@ impl Log {
             kits: BTreeSet::new(),
             verified_kits: BTreeMap::new(),
             escrowed: BTreeSet::new(),
-            formats: BTreeMap::new(),
             succession: None,
             policy: view::kek_policy(records).unwrap(),
             wraps: view::wraps(records, cluster.active_epoch).unwrap(),

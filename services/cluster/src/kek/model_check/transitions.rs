@@ -232,7 +232,6 @@ impl Protocol {
             }
             ReconcileStep::ReportAddress
             | ReconcileStep::HandOver
-            | ReconcileStep::SwitchFormat(_)
             | ReconcileStep::RotateInherited
             | ReconcileStep::RotateExposed(_) => panic!("no scenario calls for {step:?}"),
         }

@@ -66,7 +66,6 @@ fn steady_state() -> ObservedState {
         kits: BTreeSet::new(),
         verified_kits: BTreeMap::new(),
         escrowed: BTreeSet::new(),
-        formats: BTreeMap::new(),
         succession: None,
         policy: KekPolicy::default(),
         wraps: WrapCounts { all: 9, moved: 0 },
@@ -170,7 +169,6 @@ fn next_steps_for_each_state() {
             |observed| {
                 observed.now = Time(90 * DAY);
                 observed.cluster.format = 2;
-                observed.formats.clear();
             },
             &[],
         ),

@@ -48,6 +48,8 @@ pub enum WarningKind {
     /// This node's state differs from another member's.
     StateDigest,
     Tls,
+    /// This node does not serve, because the cluster has not migrated from an older release.
+    Upgrade,
 }
 
 impl Label for WarningKind {
@@ -74,6 +76,7 @@ impl Label for WarningKind {
             Self::SigningTokens,
             Self::StateDigest,
             Self::Tls,
+            Self::Upgrade,
         ]
         .into_iter()
     }
@@ -99,6 +102,7 @@ impl Label for WarningKind {
             Self::SigningTokens => "signing_tokens",
             Self::StateDigest => "state.digest",
             Self::Tls => "tls",
+            Self::Upgrade => "upgrade",
         }
     }
 }
