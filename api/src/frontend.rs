@@ -14,15 +14,14 @@ use gateway::http::{AuthenticatedMarker, HttpBody};
 use gateway::listener::ClientInfo;
 use gateway::requests::Authenticate;
 use gateway::{
-    AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway,
-    IncomingRequest, Node, Receipt, RequestIds, RequestKind, ScreenedRequest, TypedRequest,
+    AdmittedRequest, AuditTarget, CompletedRequest, Dispatcher, Gateway, IncomingRequest, Node,
+    Receipt, RequestIds, RequestKind, ScreenedRequest, TypedRequest,
 };
 use model_types::{Action, KeyId, KeyName};
 use pipeline::{OriginalRequest, RequestTarget};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::legacy::{self, LegacyHead, LegacyRequest, path_and_query};
 use crate::metrics::RouteMetrics;
 use crate::pages;
 use crate::parse::conditional::Conditions;
@@ -151,11 +150,8 @@ where
         &self,
         metered: &MeteredRoute,
         handler: &Handler<N>,
-        mut request: Request,
+        request: Request,
     ) -> Response {
-        if let Some(head) = request.extensions_mut().remove::<LegacyHead>() {
-            return Box::pin(self.serve_legacy(&metered.route, handler, request, head)).await;
-        }
         let started_at = Instant::now();
         let ids = self.ids(request.headers());
         let conditions = Conditions::parse(request.method(), request.headers());
@@ -175,7 +171,7 @@ where
         metered.finish(response, &ids, receipt, started_at)
     }
 
-    /// Serves a route with a streamed response. Such requests are never forwarded between nodes.
+    /// Serves a route with a streamed response.
     pub(crate) async fn stream(
         &self,
         metered: &MeteredRoute,
@@ -296,10 +292,6 @@ where
         let (mut request, body) =
             screened.admit(&self.gateway, HttpBody::new(parts, body), route.body_max).await?;
         headers::check_content(&parts.method, &parts.headers, &body)?;
-        if self.gateway.needs_legacy_encoder() {
-            let legacy = LegacyRequest::new(parts.method.clone(), parts.uri.clone(), body.clone());
-            request.set_legacy_encoder(Arc::new(legacy));
-        }
         if route.action.can_need_approval() && self.gateway.has_approvals() {
             let text = std::str::from_utf8(&body)
                 .map_err(|_| ApiError::malformed("the body must be UTF-8"))?;
@@ -342,32 +334,6 @@ where
         let name = dispatcher.find_key_name(request, id).await?;
         Ok(name.map_or_else(|| format!("unknown-id-{id}"), String::from))
     }
-
-    /// Serves an HTTP request that another node forwarded with the protocol of release 0.1. The
-    /// result is attached to the returned response as an `http` extension.
-    async fn serve_legacy(
-        &self,
-        route: &Route,
-        handler: &Handler<N>,
-        request: Request,
-        head: LegacyHead,
-    ) -> Response {
-        let request_id = head.request_id().to_owned();
-        let (metadata, headers) = head.into_parts(Instant::now());
-        let (mut parts, body) = request.into_parts();
-        let handle = |admitted| async move {
-            let path = path_parameters(&mut parts).await?;
-            let body = HttpBody::new(&parts, body).read(route.body_max).await?;
-            let call = RestRequest::new(route, admitted, headers, path, parts.uri.query(), body)?;
-            handler(self.gateway.dispatcher().clone(), call)
-                .await
-                .map_err(|error| error.for_action(route.action))
-        };
-        let result = self.gateway.serve_legacy(route.action, metadata, handle).await;
-        let mut response = Response::new(Body::empty());
-        response.extensions_mut().insert(legacy::to_outcome(result, &request_id));
-        response
-    }
 }
 
 /// Extracts the namespace, resource and dry-run flag from the URL of an invalid request, so that
@@ -402,6 +368,11 @@ fn redirect(address: &str, uri: &Uri) -> ApiError {
         },
         ApiError::Redirect,
     )
+}
+
+/// Returns only the path and query. An HTTP/2 request URI also contains the scheme and host.
+fn path_and_query(uri: &Uri) -> &str {
+    uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
 fn wants_redirect(headers: &HeaderMap) -> bool {

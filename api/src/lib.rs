@@ -9,7 +9,6 @@
 
 mod frontend;
 mod handlers;
-mod legacy;
 mod metrics;
 mod openapi;
 mod pages;
@@ -21,7 +20,6 @@ mod routes;
 
 pub use gateway::listener::ServeOptions;
 pub use handlers::sys::health_response;
-pub use legacy::serve_forwarded;
 pub use metrics::METRICS;
 pub use protocol::RestProtocol;
 pub use routes::{revocation_list_router, router};

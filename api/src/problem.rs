@@ -1,15 +1,14 @@
 //! Maps every error to an HTTP problem response (RFC 9457).
 
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::HeaderValue;
 use gateway::listener::Overload;
-use gateway::{AuditTarget, BodyError, GatewayError, LegacyResponse, RequestError};
-use model_types::{Action, NodeId};
+use gateway::{AuditTarget, BodyError, GatewayError, RequestError};
+use model_types::Action;
 use pipeline::Error;
 use tracing::{error, warn};
 use wire::Code;
 use wire::body::Malformed;
 
-use crate::legacy;
 use crate::metrics::{PROBLEMS, ProblemCode};
 use crate::response::reply::{HeaderHint, Reply};
 
@@ -34,19 +33,11 @@ pub(crate) enum ApiError {
     Problem(Box<Problem>),
     /// A dry run passed all checks, and nothing was executed.
     DryRun,
-    /// The request was not executed, because it did not reach a leader.
-    NotLeader {
-        leader: Option<NodeId>,
-    },
-    /// The request may have taken effect, or may still do so.
-    OutcomeUnknown,
     /// The caller asked for a redirect to the leader, which has this API address.
     LeaderAddress {
         address: String,
     },
     Redirect(HeaderValue),
-    /// The already rendered response of a leader that runs release 0.1.
-    LegacyResponse(LegacyResponse),
 }
 
 /// An error response, with an optional internal cause that is logged but not returned.
@@ -173,19 +164,9 @@ impl ApiError {
             Self::Problem(problem) if problem.header_hint == Some(HeaderHint::Credential) => {
                 GatewayError::TooManyFailures.into()
             }
-            Self::LegacyResponse(response)
-                if legacy::reply(response)
-                    .is_some_and(|it| it.status == StatusCode::UNAUTHORIZED) =>
-            {
-                RequestError::Unauthenticated(self)
+            Self::Problem(_) | Self::DryRun | Self::LeaderAddress { .. } | Self::Redirect(_) => {
+                RequestError::Other(self)
             }
-            Self::Problem(_)
-            | Self::DryRun
-            | Self::NotLeader { .. }
-            | Self::OutcomeUnknown
-            | Self::LeaderAddress { .. }
-            | Self::Redirect(_)
-            | Self::LegacyResponse(_) => RequestError::Other(self),
         }
     }
 
@@ -194,12 +175,7 @@ impl ApiError {
     pub(crate) fn into_problem(self) -> Result<Problem, Self> {
         match self {
             Self::BadRequest(problem) | Self::Problem(problem) => Ok(*problem),
-            Self::DryRun
-            | Self::NotLeader { .. }
-            | Self::OutcomeUnknown
-            | Self::LeaderAddress { .. }
-            | Self::Redirect(_)
-            | Self::LegacyResponse(_) => Err(self),
+            Self::DryRun | Self::LeaderAddress { .. } | Self::Redirect(_) => Err(self),
         }
     }
 
@@ -223,11 +199,8 @@ impl ApiError {
             Self::Problem(_)
             | Self::BadRequest(_)
             | Self::DryRun
-            | Self::NotLeader { .. }
-            | Self::OutcomeUnknown
             | Self::LeaderAddress { .. }
-            | Self::Redirect(_)
-            | Self::LegacyResponse(_) => self,
+            | Self::Redirect(_) => self,
         }
     }
 
@@ -236,13 +209,8 @@ impl ApiError {
         match self {
             Self::BadRequest(problem) | Self::Problem(problem) => problem.reply(request_id),
             Self::DryRun => Reply::dry_run(),
-            Self::NotLeader { .. } | Self::LeaderAddress { .. } => {
-                Problem::new(Code::NoLeader).reply(request_id)
-            }
-            Self::OutcomeUnknown => Problem::new(Code::OutcomeUnknown).reply(request_id),
+            Self::LeaderAddress { .. } => Problem::new(Code::NoLeader).reply(request_id),
             Self::Redirect(location) => Reply::redirect(location),
-            Self::LegacyResponse(response) => legacy::reply(&response)
-                .unwrap_or_else(|| Problem::new(Code::OutcomeUnknown).reply(request_id)),
         }
     }
 }
@@ -321,7 +289,6 @@ impl From<GatewayError> for ApiError {
                 }
                 .into()
             }
-            GatewayError::LegacyResponse(response) => Self::LegacyResponse(response),
             GatewayError::MissingCredential => {
                 Problem::with_detail(Code::Unauthenticated, NO_CREDENTIAL).into()
             }
@@ -371,8 +338,8 @@ impl From<Error> for ApiError {
     #[expect(clippy::wildcard_enum_match_arm, reason = "`Problem::from` matches every variant")]
     fn from(error: Error) -> Self {
         match error {
-            Error::NotLeader { leader } => Self::NotLeader { leader },
-            Error::OutcomeUnknown => Self::OutcomeUnknown,
+            Error::NotLeader { .. } => Problem::new(Code::NoLeader).into(),
+            Error::OutcomeUnknown => Problem::new(Code::OutcomeUnknown).into(),
             Error::DryRun => Self::DryRun,
             error => Problem::from(error).into(),
         }

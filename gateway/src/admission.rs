@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
-use model_types::{Action, OperationId};
+use model_types::Action;
 use pipeline::{Error, RemoteOutcome, RequestProgress};
 use telemetry::stages;
 use tokio::sync::Semaphore;
@@ -20,11 +20,10 @@ pub use self::ids::RequestIds;
 use self::proof::ReceiptCell;
 pub use self::proof::{AdmittedRequest, BodySource, Receipt, RequestOptions, ScreenedRequest};
 use crate::dispatch::Dispatcher;
-use crate::dispatch::retry::NO_LEADER;
 use crate::erased::TypedRequest;
 use crate::error::{BodyError, GatewayError};
 use crate::listener::{ClientInfo, KnownCallers};
-use crate::metadata::{Credential, RequestMetadata, Routing};
+use crate::metadata::{Credential, RequestMetadata};
 use crate::metrics::Protocol;
 use crate::monitor::{MonitoredRequest, timed};
 use crate::node::{Node, Record};
@@ -32,10 +31,6 @@ use crate::requests::Authenticate;
 
 /// The total bytes of large request bodies that a node buffers for unauthenticated clients.
 pub const UNAUTHENTICATED_BODY_BUDGET: usize = 32 << 20;
-
-/// The version of the cluster's storage format from which nodes stop using the forwarding protocol
-/// of release 0.1, and send the leader only typed `MessagePack` requests.
-pub const TYPED_FORWARDING_FORMAT: u16 = 4;
 
 /// Applies the same security checks to the requests of every protocol on a node. Clones share their
 /// rate and memory limits.
@@ -63,16 +58,6 @@ pub struct CompletedRequest<T, E> {
     pub receipt: Receipt,
 }
 
-/// The metadata of a request that another node has checked and then forwarded with the protocol of
-/// release 0.1.
-#[derive(Debug)]
-pub struct LegacyMetadata {
-    pub credential: Credential,
-    pub id: String,
-    pub operation: OperationId,
-    pub deadline: Instant,
-}
-
 impl<N: Node> Gateway<N> {
     /// Creates a gateway with its own memory budget for the bodies of unauthenticated requests.
     pub fn new(dispatcher: Dispatcher<N>) -> Self {
@@ -82,12 +67,6 @@ impl<N: Node> Gateway<N> {
     /// Returns the dispatcher, which handlers use to send requests to the leader.
     pub fn dispatcher(&self) -> &Dispatcher<N> {
         &self.dispatcher
-    }
-
-    /// Whether the leader may run release 0.1, so that requests need a
-    /// [`LegacyEncoder`](crate::LegacyEncoder). That release has no audit log.
-    pub fn needs_legacy_encoder(&self) -> bool {
-        !self.dispatcher.node().is_audited()
     }
 
     /// Whether every node knows approvals. Older nodes reject a request that is prepared for one.
@@ -277,37 +256,6 @@ where
             receipt.leaf.get_or_init(|| leaf);
         }
         only_authentication_error(result.map(drop))
-    }
-
-    /// Runs `handler` for a request that another node has checked and then forwarded with the
-    /// protocol of release 0.1.
-    ///
-    /// The request is never forwarded again. This exists only for rolling upgrades, and rejects
-    /// every request once the cluster's storage format has reached [`TYPED_FORWARDING_FORMAT`].
-    pub async fn serve_legacy<T, E, F>(
-        &self,
-        action: Action,
-        metadata: LegacyMetadata,
-        handler: impl FnOnce(AdmittedRequest) -> F,
-    ) -> Result<T, E>
-    where
-        E: From<GatewayError>,
-        F: Future<Output = Result<T, E>>,
-    {
-        if !self
-            .dispatcher
-            .node()
-            .state_format()
-            .is_ok_and(|format| format < TYPED_FORWARDING_FORMAT)
-        {
-            return Err(GatewayError::from(NO_LEADER).into());
-        }
-        let LegacyMetadata { credential, id, operation, deadline } = metadata;
-        let metadata = RequestMetadata {
-            routing: Routing::LocalOnly,
-            ..RequestMetadata::new(credential, id, operation, deadline)
-        };
-        catch_panic(pin!(handler(AdmittedRequest::unchecked(action, metadata)))).await
     }
 }
 

@@ -14,10 +14,9 @@ mod report;
 pub(crate) mod retry;
 mod screening;
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use audit_service::CountedRequest;
@@ -31,21 +30,16 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::catch_up::LastCatchUp;
 use self::failed_logins::FailedLogins;
-use self::retry::{LeaderRetry, NO_LEADER, RetryStep};
+use self::retry::{AttemptError, LeaderRetry, NO_LEADER, RetryStep};
 use crate::admission::AdmittedRequest;
 use crate::erased::{DynRequest, ErasedRequest, ErasedResponse, TypedFuture, TypedRequest};
 use crate::error::GatewayError;
 use crate::forwarding::audit_records::RecordSender;
 use crate::forwarding::envelope;
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
-use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 use crate::metadata::{RequestMetadata, Routing};
 use crate::metrics::{Attempt, FORWARDED};
 use crate::node::{Node, Record};
-
-/// How long to keep forwarding to a node with the protocol of release 0.1 before trying the current
-/// protocol again, in case the node was upgraded.
-const LEGACY_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long to keep waiting for the result of a change or cryptographic operation after the leader
 /// changes. A leader finishes its requests before it transfers leadership, but the responses may still
@@ -87,8 +81,6 @@ pub struct Dispatcher<N> {
     forwarder: Arc<dyn Forwarder>,
     records: Arc<RecordSender>,
     pub(crate) options: GatewayOptions,
-    /// The nodes that understand only legacy forwarding (release 0.1), and when that was detected.
-    legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     failures: Arc<FailedLogins>,
     last_catch_up: Arc<LastCatchUp>,
 }
@@ -115,7 +107,6 @@ impl<N: Node> Dispatcher<N> {
             forwarder,
             records,
             options,
-            legacy: Arc::default(),
             failures,
             last_catch_up: Arc::default(),
         }
@@ -245,7 +236,7 @@ impl<N: Node> Dispatcher<N> {
         if request.stale && !self.may_serve_stale(context.action) {
             return Err(NO_LEADER.into());
         }
-        if request.stale || request.routing == Routing::LocalOnly {
+        if request.stale {
             return Ok(envelope::execute_locally(self.node(), body, context).await?);
         }
         let response = self.send_to_leader(request, context, body).await?;
@@ -283,7 +274,7 @@ impl<N: Node> Dispatcher<N> {
         record: &Record,
         progress: &mut RequestProgress,
     ) -> Result<u64, GatewayError> {
-        let request = RequestMetadata { routing: Routing::Leader, legacy: None, ..request.clone() };
+        let request = RequestMetadata { routing: Routing::Leader, ..request.clone() };
         let mut context = RequestContext {
             progress: std::mem::take(progress),
             ..self.new_context(&request, record)
@@ -452,61 +443,17 @@ impl<N: Node> Dispatcher<N> {
         context: &mut RequestContext,
         body: &dyn DynRequest<N>,
     ) -> AttemptOutcome {
-        if !self.is_legacy(to) {
-            let payload = envelope::encode_request(request, body, context, Instant::now());
-            match self.forwarder.forward(to, ForwardFormat::Typed, payload, request.deadline).await
-            {
-                Ok(response) => {
-                    return match envelope::decode_response(
-                        body,
-                        &response,
-                        &mut context.progress.leaf,
-                    ) {
-                        Ok(Some(response)) => classify(response),
-                        Ok(None) => {
-                            AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader))
-                        }
-                        Err(_) => AttemptOutcome::Retry(AttemptError::Unknown),
-                    };
-                }
-                Err(ForwardError::UnknownFormat) => self.set_legacy(to, true),
-                Err(ForwardError::NotSent) => return AttemptOutcome::Retry(AttemptError::NotSent),
-                Err(ForwardError::Unknown) => return AttemptOutcome::Retry(AttemptError::Unknown),
-            }
-        }
-        let Some(legacy) = &request.legacy else {
-            return AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader));
+        let payload = envelope::encode_request(request, body, context, Instant::now());
+        let sent = self.forwarder.forward(to, ForwardFormat::Typed, payload, request.deadline);
+        let response = match sent.await {
+            Ok(response) => response,
+            Err(ForwardError::NotSent) => return AttemptOutcome::Retry(AttemptError::NotSent),
+            Err(ForwardError::Unknown) => return AttemptOutcome::Retry(AttemptError::Unknown),
         };
-        let payload = legacy.encode(request, envelope::remaining(request.deadline, Instant::now()));
-        match self.forwarder.forward(to, ForwardFormat::Legacy, payload, request.deadline).await {
-            Ok(response) => match legacy.read(response) {
-                Ok(response) => {
-                    AttemptOutcome::Completed(Err(GatewayError::LegacyResponse(response)))
-                }
-                Err(failure) => AttemptOutcome::Retry(failure),
-            },
-            // The target node has been upgraded and no longer accepts the forwarding protocol of
-            // release 0.1. Retry with the current protocol.
-            Err(ForwardError::UnknownFormat) => {
-                self.set_legacy(to, false);
-                AttemptOutcome::Retry(AttemptError::NotSent)
-            }
-            Err(ForwardError::NotSent) => AttemptOutcome::Retry(AttemptError::NotSent),
-            Err(ForwardError::Unknown) => AttemptOutcome::Retry(AttemptError::Unknown),
-        }
-    }
-
-    fn is_legacy(&self, node: NodeId) -> bool {
-        let legacy = self.legacy.lock().unwrap_or_else(PoisonError::into_inner);
-        legacy.get(&node).is_some_and(|detected_at| detected_at.elapsed() < LEGACY_RECHECK_INTERVAL)
-    }
-
-    fn set_legacy(&self, node: NodeId, is_legacy: bool) {
-        let mut legacy = self.legacy.lock().unwrap_or_else(PoisonError::into_inner);
-        if is_legacy {
-            legacy.insert(node, Instant::now());
-        } else {
-            legacy.remove(&node);
+        match envelope::decode_response(body, &response, &mut context.progress.leaf) {
+            Ok(Some(response)) => classify(response),
+            Ok(None) => AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader)),
+            Err(_) => AttemptOutcome::Retry(AttemptError::Unknown),
         }
     }
 }
@@ -523,7 +470,6 @@ impl GatewayError {
             | Self::TooManyFailures
             | Self::MissingCredential
             | Self::Body(_) => true,
-            Self::LegacyResponse(LegacyResponse { is_rejection, .. }) => *is_rejection,
         }
     }
 }

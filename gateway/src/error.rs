@@ -2,8 +2,6 @@
 
 use pipeline::Error;
 
-use crate::forwarding::legacy::LegacyResponse;
-
 /// The text with which every protocol reports [`GatewayError::NotMigrated`].
 pub const NOT_MIGRATED: &str = "this node serves nothing until the cluster has migrated from an \
     older release: use another node, and see this node's log";
@@ -23,9 +21,6 @@ pub enum GatewayError {
     NotMigrated,
     /// The credential was rejected, and its source address has too many failed logins.
     TooManyFailures,
-    /// A leader running release 0.1 returned an already rendered HTTP response, which may be a
-    /// success.
-    LegacyResponse(LegacyResponse),
     /// The action requires authentication, but the request has no credential.
     MissingCredential,
     /// The request body was not accepted.
@@ -54,8 +49,6 @@ impl GatewayError {
             Self::UnsupportedByLeader => "unsupported_by_leader",
             Self::NotMigrated => "no_leader",
             Self::TooManyFailures => "rate_limited",
-            Self::LegacyResponse(LegacyResponse { is_rejection: true, .. }) => "failed",
-            Self::LegacyResponse(_) => "ok",
             Self::MissingCredential => "unauthenticated",
             Self::Body(_) => "body_not_received",
         }

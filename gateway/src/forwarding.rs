@@ -4,4 +4,3 @@ pub(crate) mod audit_records;
 pub(crate) mod encoding;
 pub(crate) mod envelope;
 pub(crate) mod forwarder;
-pub(crate) mod legacy;

@@ -59,9 +59,8 @@ pub use access_service::{
     TranslatedPolicy, XksOptions,
 };
 pub use admission::{
-    AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest,
-    LegacyMetadata, Receipt, RequestError, RequestIds, RequestOptions, ScreenedRequest,
-    TYPED_FORWARDING_FORMAT, UNAUTHENTICATED_BODY_BUDGET,
+    AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest, Receipt,
+    RequestError, RequestIds, RequestOptions, ScreenedRequest, UNAUTHENTICATED_BODY_BUDGET,
 };
 /// The messages of the approval service.
 pub mod approvals {
@@ -79,8 +78,7 @@ pub use evidence_service::ReportPart;
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
 pub use forwarding::envelope::{REQUEST_PREFIX, is_valid_forwarded_request, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
-pub use forwarding::legacy::{AttemptError, LegacyResponse};
-pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};
+pub use metadata::{Credential, RequestMetadata, Routing, idempotency_fingerprint};
 pub use metrics::{METRICS, Protocol};
 pub use model_types::RequestKind;
 pub use monitor::{RequestMonitor, TraceParent, Tracer};

@@ -3,9 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use model_types::{Action, Namespace, NodeId, OperationId};
 use pipeline::{
     IdempotencyKey, Precondition, RequestAttributes, RequestContext, RequestOrigin, RequestProgress,
@@ -13,8 +11,6 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
-
-use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 
 /// The credential exactly as the caller presented it.
 ///
@@ -32,9 +28,6 @@ pub enum Credential {
     /// Like `KmipCertificate`, for a client of the AWS API.
     RegisteredCertificate(Vec<u8>),
     Signed(Arc<pipeline::SignedRequest>),
-    /// The SHA-256 hash of a token, which nodes of release 0.1 forward instead of the token.
-    #[serde(skip)]
-    Digest([u8; 32]),
 }
 
 /// What a follower does with a request that needs the leader.
@@ -44,8 +37,6 @@ pub enum Routing {
     Leader,
     /// Return the leader's address, so that the caller can connect to it directly.
     Redirect,
-    /// Serve the request on this node or fail, because it was already forwarded once.
-    LocalOnly,
 }
 
 /// The caller, ids, deadline and options of a request.
@@ -68,24 +59,11 @@ pub struct RequestMetadata {
     /// Serve a read from the local state, which may lag behind the leader's.
     pub stale: bool,
     pub routing: Routing,
-    /// Encodes this request for a leader that runs release 0.1.
-    pub legacy: Option<Arc<dyn LegacyEncoder>>,
     /// The HTTP request, if its action can need approval.
     pub original: Option<Arc<pipeline::OriginalRequest>>,
     /// The reason that the caller gave for a change or an export.
     pub reason: Option<String>,
     pub hints: pipeline::ProtocolHints,
-}
-
-/// Encodes a request for a leader that runs release 0.1, which expects followers to forward the
-/// HTTP request itself. It is needed only during a rolling upgrade, until the cluster's storage
-/// format reaches version 4.
-pub trait LegacyEncoder: fmt::Debug + Send + Sync {
-    /// Encodes the request. `remaining` is the time that the leader has to respond.
-    fn encode(&self, request: &RequestMetadata, remaining: Duration) -> Bytes;
-
-    /// Checks whether the leader's message is a final response or a reason to retry.
-    fn read(&self, response: Bytes) -> Result<LegacyResponse, AttemptError>;
 }
 
 impl RequestMetadata {
@@ -113,7 +91,6 @@ impl RequestMetadata {
             idempotency: None,
             stale: false,
             routing: Routing::Leader,
-            legacy: None,
             original: None,
             reason: None,
             hints: pipeline::ProtocolHints::default(),
@@ -198,7 +175,6 @@ impl Credential {
                 fingerprint: pipeline::key_fingerprint(spki),
             },
             Self::Signed(signed) => pipeline::Credential::Signed(Arc::clone(signed)),
-            Self::Digest(digest) => pipeline::Credential::Bearer { digest: *digest },
         }
     }
 }
@@ -217,7 +193,6 @@ impl fmt::Debug for Credential {
             Self::KmipCertificate(_) => "KmipCertificate(..)",
             Self::RegisteredCertificate(_) => "RegisteredCertificate(..)",
             Self::Signed(_) => "Signed(..)",
-            Self::Digest(_) => "Digest(..)",
         })
     }
 }

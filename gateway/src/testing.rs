@@ -36,8 +36,6 @@ pub const TOKEN: &str = "t0ken";
 pub const LEADER_WAIT: Duration = Duration::from_millis(300);
 
 type ForwardFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + 'a>>;
-/// Handles a forwarded request as a node of release 0.1 would.
-type LegacyHandler = Box<dyn Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync>;
 
 /// Returns a request without a credential that counts as having passed the gateway's checks, for
 /// unit tests of handlers.
@@ -60,7 +58,6 @@ pub struct MockCluster {
     leader: watch::Sender<Option<(u64, NodeId)>>,
     dispatchers: OnceLock<BTreeMap<NodeId, Dispatcher<MockNode>>>,
     faults: Mutex<BTreeMap<NodeId, Fault>>,
-    legacy: OnceLock<LegacyHandler>,
     /// The executed requests in order, each with the node that executed it.
     executed: Mutex<Vec<(NodeId, RequestContext)>>,
     /// The value that every mock node reports as the time since it last heard from a leader.
@@ -98,8 +95,8 @@ pub enum Fault {
     Paused,
     /// The node's state is from an older release, and stays so.
     NotMigrated,
-    /// The node runs release 0.1 and accepts only legacy forwarding.
-    Legacy,
+    /// The node's state has format 3. It stands for any format that lacks an action.
+    OldFormat,
 }
 
 impl MockCluster {
@@ -109,7 +106,6 @@ impl MockCluster {
             leader: watch::Sender::new(leader.map(|leader| (1, NodeId(leader)))),
             dispatchers: OnceLock::new(),
             faults: Mutex::default(),
-            legacy: OnceLock::new(),
             executed: Mutex::default(),
             leader_contact_age: Mutex::new(Some(Duration::ZERO)),
             lagging: Mutex::default(),
@@ -214,14 +210,6 @@ impl MockCluster {
         self.faults.lock().unwrap().clear();
     }
 
-    /// Sets the request handler for nodes that have [`Fault::Legacy`].
-    pub fn set_legacy_handler(
-        &self,
-        handler: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
-    ) {
-        assert!(self.legacy.set(Box::new(handler)).is_ok(), "a legacy handler is already set");
-    }
-
     /// The node and operation id of each executed request, in order.
     pub fn executed(&self) -> Vec<(NodeId, OperationId)> {
         self.executed
@@ -292,7 +280,7 @@ impl Node for MockNode {
         if self.cluster.lagging.lock().unwrap().contains(&self.id) {
             return Ok(model::FORMAT_OLDEST);
         }
-        Ok(if fault == Some(Fault::Legacy) { 3 } else { model::FORMAT })
+        Ok(if fault == Some(Fault::OldFormat) { 3 } else { model::FORMAT })
     }
 
     fn is_migrated(&self) -> bool {
@@ -408,30 +396,19 @@ impl Forwarder for MockNode {
                     serve_forwarded(node, self.id, payload).await
                 }
             };
-            match (fault, encoding) {
-                (
-                    None | Some(Fault::NotMigrated),
-                    ForwardFormat::Typed | ForwardFormat::AuditRecords,
-                ) => Ok(serve.await),
-                (Some(Fault::Dead), _) => Err(ForwardError::NotSent),
-                (Some(Fault::DropsResponses), _) => {
+            match fault {
+                None | Some(Fault::NotMigrated | Fault::OldFormat) => Ok(serve.await),
+                Some(Fault::Dead) => Err(ForwardError::NotSent),
+                Some(Fault::DropsResponses) => {
                     serve.await;
                     Err(ForwardError::Unknown)
                 }
-                (Some(Fault::DelaysResponses), _) => {
+                Some(Fault::DelaysResponses) => {
                     let response = serve.await;
                     tokio::time::sleep(Duration::from_millis(10)).await;
                     Ok(response)
                 }
-                (Some(Fault::Paused), _) => std::future::pending().await,
-                (Some(Fault::Legacy), ForwardFormat::Legacy) => match self.cluster.legacy.get() {
-                    Some(handler) => handler(to, request).await,
-                    None => Err(ForwardError::NotSent),
-                },
-                (Some(Fault::Legacy), ForwardFormat::Typed | ForwardFormat::AuditRecords)
-                | (None | Some(Fault::NotMigrated), ForwardFormat::Legacy) => {
-                    Err(ForwardError::UnknownFormat)
-                }
+                Some(Fault::Paused) => std::future::pending().await,
             }
         })
     }

@@ -2,7 +2,6 @@
 
 mod admission;
 mod follower;
-mod legacy;
 mod retries;
 pub(crate) mod rng;
 mod screening;
@@ -39,7 +38,6 @@ pub(crate) fn request() -> RequestMetadata {
         idempotency: None,
         stale: false,
         routing: Routing::Leader,
-        legacy: None,
         original: None,
         reason: None,
         hints: pipeline::ProtocolHints::default(),

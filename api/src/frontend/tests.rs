@@ -17,7 +17,6 @@ use pipeline::Error;
 use tower::ServiceExt;
 
 use super::*;
-use crate::legacy::serve_forwarded;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 use crate::routes::route::{get, post};
@@ -83,13 +82,6 @@ fn nodes(leader: u64) -> Arc<TestNodes> {
     let cluster = MockCluster::new(Some(leader));
     let routers: BTreeMap<u64, Router> =
         (1..=3).map(|id| (id, router(cluster.gateway(id)))).collect();
-    let legacy_routers = routers.clone();
-    cluster.set_legacy_handler(move |to, request| {
-        let contains_token = String::from_utf8_lossy(&request).contains(TOKEN);
-        assert!(!contains_token, "a legacy node must get the token's hash, not the token");
-        let router = legacy_routers[&to.0].clone();
-        Box::pin(async move { Ok(serve_forwarded(&router, request).await) })
-    });
     Arc::new(TestNodes { cluster, routers })
 }
 
@@ -167,25 +159,6 @@ async fn any_node_serves_any_call() {
         assert_eq!(response.body, serde_json::json!({ "dry_run": true }));
     }
     assert_eq!(nodes.cluster.executed().len(), 9);
-}
-
-#[tokio::test]
-async fn legacy_nodes_send_and_receive_forwarded_requests() {
-    let nodes = nodes(2);
-    nodes.cluster.inject_fault(2, Fault::Legacy);
-    let response = nodes.call(1, CHANGE).await;
-    assert_eq!((response.status.as_u16(), &response.body["by"]), (200, &2.into()), "{response:?}");
-    assert_eq!(response.headers["etag"], "\"7\"");
-    assert!(nodes.call(1, "POST /v1/use?dryrun=true").await.is(400, "malformed"));
-    let response = nodes.call(1, "POST /v1/use?dry_run=true").await;
-    assert_eq!(response.body, serde_json::json!({ "dry_run": true }));
-    nodes.cluster.lose_leader();
-    let response = nodes.call(1, CHANGE).await;
-    assert!(
-        response.is(503, "no_leader") && response.headers.contains_key("retry-after"),
-        "{response:?}"
-    );
-    assert_eq!(nodes.cluster.executed().len(), 1);
 }
 
 #[tokio::test]

@@ -1,3 +1,5 @@
+use model_types::NodeId;
+
 use super::*;
 
 #[test]
@@ -42,17 +44,6 @@ fn every_error_maps_to_a_status_and_code() {
         assert_eq!(body["request_id"], "r-1");
         assert!(!body.to_string().contains("CKR_"), "{body}");
     }
-}
-
-#[test]
-fn routing_errors_stay_typed_for_legacy_forwarding() {
-    let leader = Some(NodeId(2));
-    assert!(matches!(
-        ApiError::from(Error::NotLeader { leader }),
-        ApiError::NotLeader { leader: Some(NodeId(2)) }
-    ));
-    assert!(matches!(ApiError::from(Error::OutcomeUnknown), ApiError::OutcomeUnknown));
-    assert!(matches!(ApiError::from(Error::DryRun), ApiError::DryRun));
 }
 
 #[test]

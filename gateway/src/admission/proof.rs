@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Gateway;
 use crate::error::{BodyError, GatewayError};
 use crate::listener::KnownCallers;
-use crate::metadata::{LegacyEncoder, RequestMetadata, Routing};
+use crate::metadata::{RequestMetadata, Routing};
 use crate::node::Node;
 
 /// Request bodies up to this size are exempt from the limit on the total size of the bodies
@@ -141,7 +141,8 @@ pub struct RequestOptions {
 }
 
 impl AdmittedRequest {
-    pub(super) fn unchecked(action: Action, metadata: RequestMetadata) -> Self {
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn for_tests(action: Action, metadata: RequestMetadata) -> Self {
         Self {
             action,
             metadata,
@@ -149,11 +150,6 @@ impl AdmittedRequest {
             resolved_keys: Mutex::default(),
             _reservation: None,
         }
-    }
-
-    #[cfg(any(test, feature = "testing"))]
-    pub(crate) fn for_tests(action: Action, metadata: RequestMetadata) -> Self {
-        Self::unchecked(action, metadata)
     }
 
     /// Applies the options that the protocol parsed from the request.
@@ -204,11 +200,6 @@ impl AdmittedRequest {
     /// Sets the reason that the audit record shows.
     pub fn set_reason(&mut self, reason: String) {
         self.metadata.reason = Some(reason);
-    }
-
-    /// Sets the encoder that is used to forward this request if the leader still runs release 0.1.
-    pub fn set_legacy_encoder(&mut self, encoder: Arc<dyn LegacyEncoder>) {
-        self.metadata.legacy = Some(encoder);
     }
 
     /// Lets the handler dispatch `action` too, if the cluster's storage format supports it.

@@ -19,8 +19,6 @@ pub(crate) enum CatchUpOutcome {
     /// This node has applied every change that was acknowledged before the attempt.
     Current,
     NoLeader,
-    /// The leader runs release 0.1, which cannot report its read index.
-    LegacyLeader,
 }
 
 /// When the latest attempt to catch up started, and how it ended. Requests that arrived before that
@@ -51,7 +49,6 @@ impl<N: Node> Dispatcher<N> {
                 self.node().wait_applied(index.downcast(), deadline).await?;
                 CatchUpOutcome::Current
             }
-            Err(GatewayError::UnsupportedByLeader) => CatchUpOutcome::LegacyLeader,
             Err(error) => {
                 tracing::debug!(?error, "this node could not catch up");
                 CatchUpOutcome::NoLeader
@@ -70,9 +67,7 @@ impl<N: Node> Dispatcher<N> {
         match outcome {
             _ if self.node().is_migrated() => Ok(()),
             CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
-            CatchUpOutcome::Current | CatchUpOutcome::LegacyLeader => {
-                Err(GatewayError::NotMigrated)
-            }
+            CatchUpOutcome::Current => Err(GatewayError::NotMigrated),
         }
     }
 
@@ -97,9 +92,7 @@ impl<N: Node> Dispatcher<N> {
         match outcome {
             _ if current >= needed => Ok(None),
             CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
-            CatchUpOutcome::Current | CatchUpOutcome::LegacyLeader => {
-                Ok(Some(Reject::NeedsFormat { needed, current }.into()))
-            }
+            CatchUpOutcome::Current => Ok(Some(Reject::NeedsFormat { needed, current }.into())),
         }
     }
 }

@@ -8,10 +8,10 @@ use pipeline::{Error, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::timeout_at;
 
+use super::retry::AttemptError;
 use super::{AttemptOutcome, Dispatcher, unless_leader_changes};
 use crate::erased::DynRequest;
 use crate::forwarding::envelope;
-use crate::forwarding::legacy::AttemptError;
 use crate::metadata::{Credential, RequestMetadata};
 use crate::metrics::{FOLLOWER_OPERATIONS, FollowerOutcome};
 use crate::node::Node;

@@ -5,7 +5,18 @@ use std::time::Duration;
 use model_types::{NodeId, RequestKind};
 use pipeline::Error;
 
-use crate::forwarding::legacy::AttemptError;
+/// Why an attempt to reach the leader failed.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum AttemptError {
+    /// This node knows of no leader.
+    NoLeader,
+    /// The contacted node is not the leader and did not execute the request.
+    NotLeader { leader: Option<NodeId> },
+    /// The node was unreachable, so the request had no effect.
+    NotSent,
+    /// The request may have been executed.
+    Unknown,
+}
 
 /// The retry state of one request that is trying to reach the leader.
 #[derive(Debug)]

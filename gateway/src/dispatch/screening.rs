@@ -28,7 +28,7 @@ impl<N: Node> Dispatcher<N> {
             return Ok(());
         }
         // If catching up fails, use the local state anyway: without a leader, no new credentials
-        // are issued, and a leader of release 0.1 cannot be asked.
+        // are issued.
         Box::pin(self.catch_up(arrived_at, deadline)).await?;
         if self.node().knows_from(&credential, source) {
             Ok(())

@@ -138,7 +138,7 @@ impl RecordSender {
         let sent = self.forwarder.forward(leader, format, Bytes::from_owner(message), deadline);
         let verdicts: Vec<RemoteVerdict> = match sent.await {
             Ok(response) => Decoder::new(&response).read().unwrap_or_default(),
-            Err(ForwardError::NotSent | ForwardError::UnknownFormat) => {
+            Err(ForwardError::NotSent) => {
                 vec![RemoteVerdict::Declined; replies.len()]
             }
             Err(ForwardError::Unknown) => Vec::new(),

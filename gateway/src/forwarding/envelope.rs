@@ -81,7 +81,7 @@ enum ResponseEnvelope<T> {
 
 /// The timeout to give the leader. It ends slightly before `deadline`, so that the leader's own
 /// timeout error arrives in time.
-pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
+fn remaining(deadline: Instant, now: Instant) -> Duration {
     let remaining = deadline.saturating_duration_since(now);
     remaining.saturating_sub((remaining / 10).min(RETURN_TRIP_MARGIN))
 }
@@ -154,8 +154,7 @@ pub(crate) fn decode_request(
         precondition: head.precondition,
         idempotency: head.idempotency,
         stale: false,
-        routing: Routing::LocalOnly,
-        legacy: None,
+        routing: Routing::Leader,
         original: head.original,
         reason: head.reason,
     };

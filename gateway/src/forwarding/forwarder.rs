@@ -13,8 +13,6 @@ use tokio::time::Instant;
 pub enum ForwardFormat {
     /// A typed request in `MessagePack`, as [`serve_forwarded`](crate::serve_forwarded) expects it.
     Typed,
-    /// A wrapped HTTP request, for nodes that run release 0.1.
-    Legacy,
     /// The audit records of operations that this follower computed, as
     /// [`serve_audit_records`](crate::serve_audit_records) expects them.
     AuditRecords,
@@ -35,12 +33,9 @@ pub trait Forwarder: Send + Sync + 'static {
 /// Why a forwarded request got no response.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum ForwardError {
-    /// The request was not sent, so it had no effect.
+    /// The request was not sent, or the other node rejected it, so it had no effect.
     #[error("the request was not sent")]
     NotSent,
-    /// The other node does not accept this encoding and did not execute the request.
-    #[error("the other node does not support this request format")]
-    UnknownFormat,
     /// The other node may have received and executed the request.
     #[error("the outcome is unknown")]
     Unknown,

@@ -7,10 +7,7 @@ use super::*;
 use crate::http::HttpBody;
 use crate::listener::ClientInfo;
 use crate::requests::Encrypt;
-use crate::{
-    AdmittedRequest, CompletedRequest, IncomingRequest, LegacyMetadata, RequestError,
-    ScreenedRequest,
-};
+use crate::{AdmittedRequest, CompletedRequest, IncomingRequest, RequestError, ScreenedRequest};
 
 const PROTOCOL_ERROR: GatewayError = GatewayError::UnsupportedByLeader;
 
@@ -81,19 +78,6 @@ async fn admission_for_a_public_action_does_not_cover_other_actions() {
     }
 }
 
-#[tokio::test]
-async fn legacy_requests_are_rejected_from_state_format_4() {
-    let cluster = MockCluster::new(Some(2));
-    cluster.inject_fault(1, Fault::Legacy);
-    for (node, is_served) in [(1, true), (2, false)] {
-        let RequestMetadata { credential, id, operation, deadline, .. } = request();
-        let metadata = LegacyMetadata { credential, id, operation, deadline };
-        let handler = |_| async { Ok::<_, GatewayError>(()) };
-        let result = cluster.gateway(node).serve_legacy(Action::Encrypt, metadata, handler).await;
-        assert_eq!(result.is_ok(), is_served);
-    }
-}
-
 /// Admits a request for an action of the newest state format on node 1, both directly and by
 /// extending an older action.
 async fn admit_newest_action(prepare: impl Fn(&MockCluster)) -> [Result<(), GatewayError>; 2] {
@@ -134,13 +118,13 @@ async fn a_node_without_a_leader_does_not_trust_its_old_state_format() {
 #[tokio::test]
 async fn an_action_is_rejected_if_the_cluster_has_an_older_state_format() {
     let rejection = Err(Error::from(model::Reject::NeedsFormat { needed: 5, current: 3 }).into());
-    for legacy_nodes in [&[1][..], &[1, 2]] {
+    for old_nodes in [&[1][..], &[1, 2]] {
         let results = admit_newest_action(|cluster| {
-            for node in legacy_nodes {
-                cluster.inject_fault(*node, Fault::Legacy);
+            for node in old_nodes {
+                cluster.inject_fault(*node, Fault::OldFormat);
             }
         });
-        assert_eq!(results.await, [rejection.clone(), rejection.clone()], "{legacy_nodes:?}");
+        assert_eq!(results.await, [rejection.clone(), rejection.clone()], "{old_nodes:?}");
     }
 }
 

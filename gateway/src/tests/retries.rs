@@ -166,8 +166,14 @@ async fn redirect_routing_returns_the_leaders_address() {
 #[tokio::test]
 async fn a_forwarded_request_goes_no_further() {
     let cluster = MockCluster::new(Some(2));
-    let here = RequestMetadata { routing: Routing::LocalOnly, ..request() };
-    assert_eq!(cluster.dispatcher(1).send(&here, &Use {}).await, NO_LEADER);
+    let request = request();
+    let body = TypedRequest::<MockNode>::erase(&Use {}).0;
+    let context = request.context(Action::Encrypt, NodeId(3));
+    let payload = envelope::encode_request(&request, body, &context, Instant::now());
+    let response =
+        envelope::serve_forwarded(cluster.dispatcher(1).node(), NodeId(3), payload).await;
+    let response = envelope::decode_response(body, &response, &mut None).unwrap().unwrap();
+    assert_eq!(response.err(), Some(Error::NotLeader { leader: Some(NodeId(2)) }));
     assert!(cluster.executed().is_empty());
 }
 

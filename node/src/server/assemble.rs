@@ -203,12 +203,10 @@ pub(super) async fn assemble(
     let gateway = Gateway::new(Dispatcher::new(services.clone(), Arc::new(forwarder), options));
     let router = api::router(gateway.clone());
     service.serve_all(
-        pipeline.local,
         cluster.peer_handler.clone(),
         audit.clone(),
         signing_tokens.clone(),
         services,
-        router.clone(),
     );
     Ok(AssembledNode {
         local_membership: local,

@@ -9,11 +9,9 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use audit_service::{AUDIT_MESSAGE_PREFIX, AuditService};
-use axum::Router;
 use cluster_service::PeerHandler;
 use gateway::{
     AUDIT_RECORDS_PREFIX, ForwardError, ForwardFormat, Forwarder, REQUEST_PREFIX, Services,
-    TYPED_FORWARDING_FORMAT,
 };
 use model_types::NodeId;
 use raft_store::RaftHandler;
@@ -25,10 +23,6 @@ use transport::{
 };
 use zeroize::Zeroizing;
 
-/// The first byte of a client request that a peer forwards in the old encoding, which is used until
-/// the cluster upgrades to data format version 4.
-const LEGACY_REQUEST_PREFIX: u8 = 1;
-
 pub(super) struct PeerRouter {
     /// The runtime that serves the API. Everything except Raft's own messages runs there, so that
     /// forwarded requests use all cores and cannot delay heartbeats.
@@ -38,27 +32,10 @@ pub(super) struct PeerRouter {
 }
 
 struct ServiceHandlers {
-    local: pipeline::LocalState,
     members: PeerHandler,
     audit: AuditService,
     signing_tokens: SigningTokens,
     services: Services,
-    router: Router,
-}
-
-impl ServiceHandlers {
-    /// Serves a client request that a peer forwarded in the old encoding. That encoding is rejected
-    /// once the cluster has upgraded to data format version 4, because it authenticates the client
-    /// by a token hash, which anyone with a copy of the database knows.
-    async fn legacy_request(&self, request: Bytes) -> Result<Bytes, PeerRejection> {
-        match self.local.read(|view| pipeline::state_format(view)) {
-            Ok(format) if format < TYPED_FORWARDING_FORMAT => {
-                Ok(api::serve_forwarded(&self.router, request).await)
-            }
-            Ok(_) => Err(PeerRejection::Invalid("requests of this form end with format 4".into())),
-            Err(error) => Err(PeerRejection::Unavailable(error.to_string())),
-        }
-    }
 }
 
 impl PeerRouter {
@@ -72,14 +49,12 @@ impl PeerRouter {
 
     pub(super) fn serve_all(
         &self,
-        local: pipeline::LocalState,
         members: PeerHandler,
         audit: AuditService,
         signing_tokens: SigningTokens,
         services: Services,
-        router: Router,
     ) {
-        let handlers = ServiceHandlers { local, members, audit, signing_tokens, services, router };
+        let handlers = ServiceHandlers { members, audit, signing_tokens, services };
         let _ = self.handlers.set(handlers);
     }
 
@@ -99,12 +74,9 @@ impl PeerRouter {
     ) -> Result<Bytes, PeerRejection> {
         match (channel, from) {
             (Channel::Forward, PeerCaller::Member(node)) => match request.first() {
-                Some(
-                    &(REQUEST_PREFIX
-                    | AUDIT_RECORDS_PREFIX
-                    | LEGACY_REQUEST_PREFIX
-                    | SIGNING_MESSAGE_PREFIX),
-                ) if self.handlers()?.members.involves_arbiter(NodeId(node)) => {
+                Some(&(REQUEST_PREFIX | AUDIT_RECORDS_PREFIX | SIGNING_MESSAGE_PREFIX))
+                    if self.handlers()?.members.involves_arbiter(NodeId(node)) =>
+                {
                     Err(PeerRejection::Denied("an arbiter takes no part in client requests".into()))
                 }
                 Some(&REQUEST_PREFIX) => Ok(gateway::serve_forwarded(
@@ -133,9 +105,6 @@ impl PeerRouter {
                         Box::pin(tokens.handle_member(NodeId(node), &request[1..])).await;
                     let malformed = || PeerRejection::Invalid("a malformed signing request".into());
                     response.map(Bytes::from).ok_or_else(malformed)
-                }
-                Some(&LEGACY_REQUEST_PREFIX) => {
-                    self.handlers()?.legacy_request(request.slice(1..)).await
                 }
                 Some(_) | None => {
                     let members = &self.handlers()?.members;
@@ -223,27 +192,15 @@ impl Forwarder for PeerForwarder {
             let mut framed = Zeroizing::new(Vec::with_capacity(request.len() + 1));
             framed.push(match form {
                 ForwardFormat::Typed => REQUEST_PREFIX,
-                ForwardFormat::Legacy => LEGACY_REQUEST_PREFIX,
                 ForwardFormat::AuditRecords => AUDIT_RECORDS_PREFIX,
             });
             framed.extend_from_slice(&request);
             let framed = Bytes::from_owner(framed);
             let call = self.peers.call(to.0, &address, Channel::Forward, framed, deadline);
             call.await.map_err(|error| match error {
-                CallError::Rejected(PeerRejection::Invalid(_)) => ForwardError::UnknownFormat,
                 CallError::NotSent(_) | CallError::Rejected(_) => ForwardError::NotSent,
                 CallError::Unknown(_) => ForwardError::Unknown,
             })
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    /// The byte that marks a forwarded request in the old encoding must not change, because older
-    /// releases send it. Other crates test their own message prefixes with golden files.
-    #[test]
-    fn the_legacy_prefix_is_the_released_one() {
-        assert_eq!(super::LEGACY_REQUEST_PREFIX, 1);
     }
 }

@@ -32,8 +32,7 @@ fn to_admin_error(gateway_error: GatewayError) -> AdminError {
         GatewayError::TooManyFailures
         | GatewayError::MissingCredential
         | GatewayError::Body(_)
-        | GatewayError::UnsupportedByLeader
-        | GatewayError::LegacyResponse(_) => {
+        | GatewayError::UnsupportedByLeader => {
             "the leader runs an older program, which does not know this command".to_owned()
         }
     })

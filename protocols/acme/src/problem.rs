@@ -106,7 +106,6 @@ impl From<GatewayError> for Problem {
             }
             GatewayError::Redirect { .. }
             | GatewayError::UnsupportedByLeader
-            | GatewayError::LegacyResponse(_)
             | GatewayError::MissingCredential => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "serverInternal",

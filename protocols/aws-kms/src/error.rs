@@ -197,11 +197,9 @@ impl AwsError {
             Self::Gateway(GatewayError::NotMigrated) => {
                 (Code::DependencyTimeout, gateway::NOT_MIGRATED)
             }
-            Self::Gateway(
-                GatewayError::Redirect { .. }
-                | GatewayError::UnsupportedByLeader
-                | GatewayError::LegacyResponse(_),
-            ) => (Code::DependencyTimeout, "The leader runs an older release."),
+            Self::Gateway(GatewayError::Redirect { .. } | GatewayError::UnsupportedByLeader) => {
+                (Code::DependencyTimeout, "The leader runs an older release.")
+            }
         };
         (code, message.into())
     }

@@ -101,7 +101,6 @@ impl From<GatewayError> for Failure {
             GatewayError::NotMigrated => Reason::Internal.because(gateway::NOT_MIGRATED),
             GatewayError::Redirect { .. }
             | GatewayError::UnsupportedByLeader
-            | GatewayError::LegacyResponse(_)
             | GatewayError::Body(_) => {
                 Reason::Internal.because("retry: the cluster must finish its upgrade")
             }

@@ -153,9 +153,7 @@ fn from_gateway(error: &GatewayError) -> (StatusCode, String) {
             (StatusCode::BAD_REQUEST, "the request body is incomplete")
         }
         GatewayError::NotMigrated => (StatusCode::SERVICE_UNAVAILABLE, gateway::NOT_MIGRATED),
-        GatewayError::Redirect { .. }
-        | GatewayError::UnsupportedByLeader
-        | GatewayError::LegacyResponse(_) => {
+        GatewayError::Redirect { .. } | GatewayError::UnsupportedByLeader => {
             (StatusCode::SERVICE_UNAVAILABLE, "the leader runs an older release")
         }
     };
