@@ -180,10 +180,10 @@ where
             | RequestError::Other(_) => return Err(error),
         };
         match rejection {
-            Some((reason, target)) if self.dispatcher.node().is_audited() => {
+            Some((reason, target)) => {
                 Box::pin(self.record_rejection(action, request, reason, target, receipt)).await?;
             }
-            Some(_) | None => Box::pin(self.authenticate(&request)).await?,
+            None => Box::pin(self.authenticate(&request)).await?,
         }
         Err(error)
     }

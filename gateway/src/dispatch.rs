@@ -242,7 +242,6 @@ impl<N: Node> Dispatcher<N> {
         let response = self.send_to_leader(request, context, body).await?;
         if matches!(body.kind(), RequestKind::Change | RequestKind::NonIdempotent)
             && context.progress.leaf.is_none()
-            && self.node.is_audited()
             && context.action.right().is_some()
         {
             // The node that made the change lost leadership before it wrote the audit record. Ask the

@@ -120,9 +120,6 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Whether this node's state has everything that serving needs.
     fn is_migrated(&self) -> bool;
 
-    /// Whether the cluster has an audit log.
-    fn is_audited(&self) -> bool;
-
     /// Runs on the leader to write the audit record for a request that the receiving node served or
     /// rejected without forwarding it.
     fn record<'a>(

@@ -155,10 +155,6 @@ impl Node for Services {
         self.local.is_migrated()
     }
 
-    fn is_audited(&self) -> bool {
-        self.local.is_audited()
-    }
-
     fn record<'a>(
         &'a self,
         record: &'a Record,

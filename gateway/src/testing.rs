@@ -69,7 +69,7 @@ pub struct MockCluster {
     barriers: AtomicUsize,
     /// Shared by all nodes. A test can set it before the first request.
     pub(crate) monitor: OnceLock<RequestMonitor>,
-    audit_log: Mutex<Option<Vec<(NodeId, Action)>>>,
+    audit_log: Mutex<Vec<(NodeId, Action)>>,
     unauthenticated: Mutex<Vec<Option<IpAddr>>>,
     serves_on_any: AtomicBool,
     /// For each message that a follower sent with audit records, their attempt numbers by caller.
@@ -144,14 +144,9 @@ impl MockCluster {
         while self.dispatcher(node).count_failed_login(Some(source)).is_ok() {}
     }
 
-    /// Enables auditing, so that the gateway asks the leader to record rejected requests.
-    pub fn enable_audit(&self) {
-        *self.audit_log.lock().unwrap() = Some(Vec::new());
-    }
-
     /// The audit records so far, each with the node that wrote it.
     pub fn audit_log(&self) -> Vec<(NodeId, Action)> {
-        self.audit_log.lock().unwrap().clone().unwrap_or_default()
+        self.audit_log.lock().unwrap().clone()
     }
 
     /// Lets followers compute the [`Use`] request themselves.
@@ -228,10 +223,9 @@ impl MockCluster {
 
 impl MockNode {
     fn audit(&self, action: Action, context: &mut RequestContext) {
-        if let Some(log) = &mut *self.cluster.audit_log.lock().unwrap() {
-            context.progress.leaf = Some(log.len() as u64);
-            log.push((self.id, action));
-        }
+        let mut log = self.cluster.audit_log.lock().unwrap();
+        context.progress.leaf = Some(log.len() as u64);
+        log.push((self.id, action));
     }
 }
 
@@ -287,10 +281,6 @@ impl Node for MockNode {
         let has_fault =
             self.cluster.faults.lock().unwrap().get(&self.id) == Some(&Fault::NotMigrated);
         !has_fault && !self.cluster.joining.lock().unwrap().contains(&self.id)
-    }
-
-    fn is_audited(&self) -> bool {
-        self.cluster.audit_log.lock().unwrap().is_some()
     }
 
     fn record<'a>(

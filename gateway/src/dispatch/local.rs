@@ -268,11 +268,9 @@ impl Dispatcher<Services> {
     ) -> Result<BackupStream, GatewayError> {
         request.check_action(Action::MakeBackup)?;
         let mut context = request.context(Action::MakeBackup, self.node_id());
-        if self.node().is_audited() {
-            let recorded = self.record_served(request, &mut context).await;
-            request.set_receipt(context.progress.leaf);
-            recorded?;
-        }
+        let recorded = self.record_served(request, &mut context).await;
+        request.set_receipt(context.progress.leaf);
+        recorded?;
         Ok(self.node().cluster.backups.stream(&context, recipients, file).await?)
     }
 }

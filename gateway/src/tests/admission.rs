@@ -30,7 +30,6 @@ async fn serve_failing(
 #[tokio::test]
 async fn an_invalid_request_is_audited_only_for_an_authenticated_caller() {
     let cluster = MockCluster::new(Some(2));
-    cluster.enable_audit();
     let invalid = || RequestError::Invalid(PROTOCOL_ERROR, Box::default());
     let known = serve_failing(&cluster, TOKEN, invalid).await;
     assert_eq!((known.result, known.receipt.leaf), (Err(PROTOCOL_ERROR), Some(0)));
@@ -43,7 +42,6 @@ async fn an_invalid_request_is_audited_only_for_an_authenticated_caller() {
 #[tokio::test]
 async fn a_forwarded_request_returns_the_leaders_receipt() {
     let cluster = MockCluster::new(Some(2));
-    cluster.enable_audit();
     let gateway = &cluster.gateway(1);
     let incoming = IncomingRequest::<GatewayError> {
         protocol: crate::Protocol::Rest,

@@ -106,14 +106,12 @@ impl Authenticator<'_> {
         self.check_expiry(token.expires_at)?;
         let (details, subject) = match self.cache.tokens.get(&token.id) {
             Some(cached) => cached,
-            None => match view::token_details(self.view, token.id)? {
-                Some(details) => {
-                    self.check_not_suspended(&CredentialId::Token(token.id))?;
-                    let subject = token_subject(token, &details);
-                    self.cache.tokens.put(token.id, (Arc::new(details), subject))
-                }
-                None => return Ok(legacy_token_caller(token)),
-            },
+            None => {
+                let details = require_present(view::token_details(self.view, token.id)?)?;
+                self.check_not_suspended(&CredentialId::Token(token.id))?;
+                let subject = token_subject(token, &details);
+                self.cache.tokens.put(token.id, (Arc::new(details), subject))
+            }
         };
         if let Some(parent) = details.parents.last().filter(|_| details.is_derived_session()) {
             let parent = self.token_caller(&require_present(view::token(self.view, *parent)?)?)?;
@@ -434,24 +432,6 @@ fn token_subject(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
     match &details.session {
         Some(it) => subject(&it.principal, ("", &it.groups), it.method, it.mfa),
         None => subject(&Principal::Token(token.id), (&token.name, &[]), AuthMethod::Token, false),
-    }
-}
-
-/// Builds the `Caller` for a token in a cluster that has not been upgraded to role bindings yet.
-/// The caller gets the same roles that the token will have after that upgrade.
-fn legacy_token_caller(token: &Token) -> Caller {
-    let details = TokenDetails::default();
-    let roles = token.legacy_bindings().into_iter().map(|(scope, role, _)| (scope, role));
-    Caller {
-        principal: Principal::Token(token.id),
-        subject: token_subject(token, &details),
-        token: Some((token.id, Arc::new(details))),
-        credential: None,
-        has_registered_certificate: false,
-        verified: None,
-        parent: None,
-        expires_at: token.expires_at,
-        bound_roles: Arc::new(roles.collect()),
     }
 }
 

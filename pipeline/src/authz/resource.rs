@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Key, NamespaceRecord, NamespaceState, Quotas, StateReadError, view};
-use model_types::{Label, Namespace, Right, Roles, Scope};
+use model_types::{Label, Right, Roles, Scope};
 use policy::{
     AccessQuery, Context, KeyFacts, KeyPolicy, NamespaceFacts, Ownership, Resource, Rules,
 };
@@ -25,9 +25,6 @@ pub struct ProtectedResource {
     /// The policies and group bindings of the cluster, the namespace and the key, in that order.
     pub rules: [Option<Arc<Rules>>; 3],
     namespace: Option<Arc<NamespaceRecord>>,
-    /// Whether the cluster has been upgraded to support namespaces, role bindings and policies. If
-    /// not, only the `default` namespace exists, and `rules` is empty.
-    has_access_control: bool,
 }
 
 impl ProtectedResource {
@@ -51,13 +48,7 @@ impl ProtectedResource {
             namespace.as_ref().map(namespace_rules).transpose()?,
             key_rules(cache, view, &scope, key.as_deref())?,
         ];
-        Ok(Self {
-            scope,
-            key,
-            rules,
-            namespace: namespace.map(Arc::new),
-            has_access_control: access.is_some(),
-        })
+        Ok(Self { scope, key, rules, namespace: namespace.map(Arc::new) })
     }
 
     /// Builds the `ProtectedResource` for another key in the same namespace as `self`. That key
@@ -83,9 +74,7 @@ impl ProtectedResource {
     }
 
     pub fn namespace_exists(&self) -> bool {
-        let is_implicit_default =
-            |name: &Namespace| !self.has_access_control && *name == Namespace::DEFAULT;
-        self.namespace.is_some() || self.scope.namespace().is_none_or(is_implicit_default)
+        self.namespace.is_some() || self.scope.namespace().is_none()
     }
 
     pub fn is_frozen(&self) -> bool {

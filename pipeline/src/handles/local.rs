@@ -33,10 +33,6 @@ struct Inner {
     recent: Arc<RecentOperations>,
     /// Caches that the migration has finished, which is permanent.
     is_migrated: AtomicBool,
-    /// Caches that the audit log exists. Once started, the log is never turned off.
-    is_audited: AtomicBool,
-    /// Caches that role bindings and namespaces are enabled, which is permanent.
-    has_access_control: AtomicBool,
 }
 
 impl LocalState {
@@ -60,8 +56,6 @@ impl LocalState {
             environment,
             recent,
             is_migrated: false.into(),
-            is_audited: false.into(),
-            has_access_control: false.into(),
         }))
     }
 
@@ -144,26 +138,6 @@ impl LocalState {
         self.0.is_migrated.load(Ordering::Relaxed)
     }
 
-    /// Whether role bindings and namespaces are enabled in this node's state.
-    pub fn has_access_control(&self) -> bool {
-        if !self.0.has_access_control.load(Ordering::Relaxed)
-            && self.0.replica.read(|view| matches!(view::access(view), Ok(Some(_))))
-        {
-            self.0.has_access_control.store(true, Ordering::Relaxed);
-        }
-        self.0.has_access_control.load(Ordering::Relaxed)
-    }
-
-    /// Whether this node's state has an audit log.
-    pub fn is_audited(&self) -> bool {
-        if !self.0.is_audited.load(Ordering::Relaxed)
-            && self.0.replica.read(|view| matches!(view::audit_head(view), Ok(Some(_))))
-        {
-            self.0.is_audited.store(true, Ordering::Relaxed);
-        }
-        self.0.is_audited.load(Ordering::Relaxed)
-    }
-
     /// Whether this node has loaded the recent cryptographic operations from the audit log. It
     /// needs them to recognize retries, and serves no cryptographic operation until they are
     /// loaded.
@@ -179,7 +153,6 @@ impl LocalState {
     /// Whether this follower may compute operations, and its state is recent enough to try.
     pub fn may_compute_as_follower(&self) -> bool {
         self.serves_on_any_node()
-            && self.is_audited()
             && !self.0.replica.is_diverged()
             && self.0.replica.lag().is_some_and(|entries| entries <= FOLLOWER_LAG_MAX)
     }

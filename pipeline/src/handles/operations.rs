@@ -91,18 +91,9 @@ impl CryptoOperations {
         let AuditRecorder { requests, committer, .. } = &self.recorder;
         let mut data = ReadResult::new();
         let read: Reader<'_> = &mut |authz| data.store(read(authz));
-        if request.dry_run || !requests.system.ensure_audit_log(request.deadline).await? {
-            let (authorization, _) =
-                requests.decide_after_barrier(V::RULES, request, &input.aad, read).await?;
-            if request.dry_run {
-                return Err(Error::DryRun);
-            }
-            // Check again that the cluster has no audit log before running the operation unaudited.
-            // An upgrade may have enabled the log while this request waited for the Raft read
-            // barrier.
-            if !requests.system.ensure_audit_log(request.deadline).await? {
-                return Ok(compute(Permit::new(authorization), data.into_value()).await?.items);
-            }
+        if request.dry_run {
+            requests.decide_after_barrier(V::RULES, request, &input.aad, read).await?;
+            return Err(Error::DryRun);
         }
         let (
             route,

@@ -61,7 +61,6 @@ impl AuditRecorder {
         if error.is_some_and(|error| error.reason().is_none())
             || request.progress.leaf.is_some()
             || request.progress.is_counted
-            || !self.local.is_audited()
         {
             return Ok(());
         }
@@ -137,7 +136,6 @@ impl AuditRecorder {
         outcome: &RemoteOutcome,
     ) -> Result<u64, Error> {
         self.authenticate(request).await?;
-        self.requests.system.ensure_audit_log(request.deadline).await?;
         let index = self.local.replica().status().applied_index;
         match outcome {
             RemoteOutcome::Refused(error) => {
@@ -158,9 +156,8 @@ impl AuditRecorder {
                 // Requests other than reads, such as a backup, normally fail if they got no audit
                 // record. Make an exception when the disk is nearly full, because backups must
                 // still work then; the request is only added to a total.
-                let needs_leaf = kind != AuditKind::Read
-                    && self.local.is_audited()
-                    && self.local.replica().has_space_for_operations();
+                let needs_leaf =
+                    kind != AuditKind::Read && self.local.replica().has_space_for_operations();
                 if needs_leaf && request.progress.leaf.is_none() {
                     return Err(Error::OutcomeUnknown);
                 }

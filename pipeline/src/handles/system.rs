@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    ACCESS_FORMAT, AUDIT_FORMAT, Attribution, BeginAccess, BeginAudit, Change, Command,
-    FORMAT_OLDEST, Principal, Receipt, ReceiptOf, Reject, view,
+    Attribution, Change, Command, FORMAT_OLDEST, Principal, Receipt, ReceiptOf, Reject, view,
 };
-use model_types::{Action, Minting, Time};
+use model_types::{Action, Time};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::audit::committer::{AuditCommitter, NOT_LEADER};
+use crate::audit::committer::AuditCommitter;
 use crate::authn::first_token::FirstTokenWatcher;
-use crate::{AuditLogOptions, ClockUpdate, Error, LocalState, LogTime, SystemChange};
+use crate::{ClockUpdate, Error, LocalState, LogTime, SystemChange};
 
 /// Commits maintenance changes in the name of the cluster. It accepts only a [`SystemChange`].
 #[derive(Clone)]
@@ -27,50 +26,6 @@ pub struct SystemChanges {
 }
 
 impl SystemChanges {
-    /// Starts the audit log if the cluster's state format supports one and it does not exist yet,
-    /// and returns whether it now exists. Requests call this first, so that none goes unaudited
-    /// just after an upgrade.
-    pub async fn ensure_audit_log(&self, deadline: Instant) -> Result<bool, Error> {
-        if self.local.is_audited() {
-            return Ok(true);
-        }
-        if self.local.state_format()? < AUDIT_FORMAT {
-            return Ok(false);
-        }
-        let AuditLogOptions { name, segment_level } = self.local.node().audit.clone();
-        // Boxed, because this future would otherwise enlarge that of every request.
-        Box::pin(self.commit_prerequisite(BeginAudit { name, segment_level }, deadline)).await?;
-        Ok(true)
-    }
-
-    /// Enables role bindings and namespaces once the cluster has been upgraded to a state format
-    /// that has them. The `minting` setting starts as `open`, so that admins can still grant
-    /// themselves any role, as they could before the upgrade.
-    pub async fn ensure_access_control(&self, deadline: Instant) -> Result<(), Error> {
-        let local = &self.local;
-        if local.has_access_control() || !local.is_leader() || local.state_format()? < ACCESS_FORMAT
-        {
-            return Ok(());
-        }
-        self.ensure_audit_log(deadline).await?;
-        self.commit_prerequisite(BeginAccess { minting: Minting::Open }, deadline).await
-    }
-
-    /// Commits an internal change, such as starting the audit log, that must be applied before a
-    /// client's request can be served.
-    async fn commit_prerequisite<C: SystemChange>(
-        &self,
-        change: C,
-        deadline: Instant,
-    ) -> Result<C::Receipt, Error> {
-        match Box::pin(self.commit(change, deadline)).await {
-            // Only the outcome of this internal setup change is unknown. The client's own request
-            // has not been proposed yet, so return an error that lets it be retried.
-            Err(Error::OutcomeUnknown) => Err(NOT_LEADER),
-            result => result,
-        }
-    }
-
     /// Returns the channel for asking the leader's background task to advance the state machine's
     /// clock.
     pub fn log_time(&self) -> &LogTime {
@@ -121,10 +76,7 @@ impl SystemChanges {
             details,
             basis: None,
         };
-        let attribution = self.ensure_audit_log(deadline).await?.then_some(attribution);
-        typed_receipt(
-            self.propose_attributed(change.into(), attribution.as_ref(), deadline).await??,
-        )
+        typed_receipt(self.propose_attributed(change.into(), Some(&attribution), deadline).await??)
     }
 
     pub(super) fn signer_details(

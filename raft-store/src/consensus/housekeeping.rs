@@ -152,12 +152,9 @@ impl Housekeeping {
         is_idle: bool,
         requested_purge: &mut u64,
     ) -> Result<(), openraft::errors::Fatal<TypeConfig>> {
-        // With auditing on, every cryptographic operation grows the Raft log. When disk space is
-        // low, keep only one snapshot so that more of the log can be purged.
-        let is_audited =
-            self.store.read(|view| matches!(model::view::audit_head(view), Ok(Some(_))));
-        let is_disk_low =
-            is_audited && !self.budget.fits_outside_reserve(2 * size_estimate(&self.store.meta()));
+        // Every cryptographic operation grows the Raft log. When disk space is low, keep only one
+        // snapshot so that more of the log can be purged.
+        let is_disk_low = !self.budget.fits_outside_reserve(2 * size_estimate(&self.store.meta()));
         let snapshots = Arc::clone(&self.snapshots);
         drop(tokio::task::spawn_blocking(move || snapshots.set_disk_low(is_disk_low)).await);
         // If the snapshot would not fit on disk, postpone it to a later tick.

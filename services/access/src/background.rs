@@ -36,7 +36,6 @@ impl AccessService {
     }
 
     async fn run_leader_tasks(&self, fetches: &mut JoinSet<()>) -> Result<(), Error> {
-        self.system.ensure_access_control(Instant::now() + COMMIT_TIMEOUT).await?;
         for issuer in self.local.read(|view| view::issuers(view))? {
             if let Some(guard) = self.lock_if_refresh_due(&issuer)? {
                 let access = self.clone();

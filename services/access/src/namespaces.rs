@@ -14,7 +14,7 @@ use pipeline::{
 use values::Patch;
 
 use crate::messages;
-use crate::service::{AccessService, ListPage, require_access_control};
+use crate::service::{AccessService, ListPage};
 use crate::validate;
 use crate::{bindings, render};
 
@@ -74,7 +74,6 @@ impl AccessService {
         let read = |authz: &AuthorizationContext<'_>| {
             let after = page.after.as_deref();
             let namespaces = if authz.is_allowed(Right::ListNamespaces, &Scope::Cluster)? {
-                require_access_control(authz)?;
                 view::namespaces(authz, after, page.size + 1)?
             } else {
                 let mut own = own_namespaces(authz)?;
@@ -91,7 +90,6 @@ impl AccessService {
                 next,
             ))
         };
-        self.system.ensure_access_control(request.deadline).await?;
         self.requests.read_authenticated(request, read).await
     }
 

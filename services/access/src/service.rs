@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::{Change, ReceiptOf, Reject, TypedChange, view};
+use model::{Change, ReceiptOf, TypedChange};
 use model_types::Name;
 use outbound::{AllowedHosts, Proxy};
 use pipeline::{
@@ -97,19 +97,13 @@ impl AccessService {
         }
     }
 
-    /// Authorizes the request and reads access control data. Fails if the replicated state has not
-    /// yet been upgraded to a format that supports access control.
+    /// Authorizes the request and reads access control data.
     pub(crate) async fn read<T: Send>(
         &self,
         request: &mut RequestContext,
         read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<ReadResponse<T>, Error> {
-        self.system.ensure_access_control(request.deadline).await?;
-        self.requests
-            .read::<ReadAccess, T>(request, |authz| {
-                require_access_control(authz).and_then(|()| read(authz))
-            })
-            .await
+        self.requests.read::<ReadAccess, T>(request, read).await
     }
 
     /// Authorizes the request and commits the change that `decide` returns. The commit fails if
@@ -123,11 +117,7 @@ impl AccessService {
         C: TypedChange<Receipt: ReceiptOf> + Into<Change> + Send,
         ChangeAccess: Permits<C::Group>,
     {
-        self.system.ensure_access_control(request.deadline).await?;
-        let read = |authz: &AuthorizationContext<'_>| {
-            require_access_control(authz).and_then(|()| decide(authz))
-        };
-        let (permit, response) = self.requests.decide::<ChangeAccess, C>(request, read).await?;
+        let (permit, response) = self.requests.decide::<ChangeAccess, C>(request, decide).await?;
         self.requests.commit(request, permit, response.value).await
     }
 
@@ -146,8 +136,4 @@ impl AccessService {
         let _lock = self.requests.lock_rules(request).await?;
         self.change(request, decide).await
     }
-}
-
-pub(crate) fn require_access_control(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
-    Ok(view::access(authz)?.map(drop).ok_or_else(Reject::access_control_unavailable)?)
 }

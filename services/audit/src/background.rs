@@ -13,7 +13,7 @@ use crate::checkpoints::CheckpointState;
 use crate::peer_protocol::{AuditPeerRequest, AuditPeerResponse};
 use crate::request_counts::PendingCounts;
 use crate::retention::RetentionState;
-use crate::service::{AuditService, commit_deadline};
+use crate::service::AuditService;
 use crate::sinks::SinkPositions;
 
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -26,12 +26,6 @@ impl AuditService {
     /// current warning for operators, if any.
     pub fn run_background_tasks(self, warn: WarningCallback) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            while !(self.local.is_audited()
-                || (self.local.is_leader()
-                    && self.system.ensure_audit_log(commit_deadline()).await == Ok(true)))
-            {
-                next_poll(FAST_POLL_INTERVAL).await;
-            }
             let tags = async {
                 while self.load_tag_key().await != Ok(true) {
                     next_poll(FAST_POLL_INTERVAL).await;

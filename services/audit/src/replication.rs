@@ -200,9 +200,7 @@ impl AuditService {
         request: &mut RequestContext,
         node: NodeId,
     ) -> Result<(), Error> {
-        if !self.local.is_audited()
-            || (node != self.local.node_id() && self.report().await?.missing.is_empty())
-        {
+        if node != self.local.node_id() && self.report().await?.missing.is_empty() {
             return Ok(());
         }
         self.requests.authorize::<ChangeCluster>(request).await?.spend();

@@ -223,7 +223,6 @@ impl CertificateService {
     where
         C: TypedChange<Group = CaAccessChange, Receipt: ReceiptOf> + Into<Change> + Send,
     {
-        self.system.ensure_access_control(request.deadline).await?;
         let (permit, change) = self.requests.decide::<ChangeAccess, C>(request, decide).await?;
         self.requests.commit(request, permit, change.value).await
     }

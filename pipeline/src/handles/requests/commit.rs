@@ -174,19 +174,15 @@ impl CallerRequests {
         (caller, read_set, term): (&Caller, Option<Box<ReadSet>>, Option<u64>),
         mut command: Command,
     ) -> Result<Result<ChangeResponse<Receipt>, Reject>, Error> {
-        if self.system.ensure_audit_log(request.deadline).await? {
-            let key = request
-                .idempotency
-                .as_ref()
-                .map(|it| ("idempotency_key".to_owned(), it.key.as_str()));
-            let texts = command.change.sensitive_fields().into_iter().chain(key);
-            let tags =
-                texts.map(|(name, text)| (name, self.shared.tags.tag(text.as_bytes()).to_string()));
-            let signers = self.system.signer_details(&request.progress.signers)?;
-            let attribution =
-                request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
-            command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
-        }
+        let key =
+            request.idempotency.as_ref().map(|it| ("idempotency_key".to_owned(), it.key.as_str()));
+        let texts = command.change.sensitive_fields().into_iter().chain(key);
+        let tags =
+            texts.map(|(name, text)| (name, self.shared.tags.tag(text.as_bytes()).to_string()));
+        let signers = self.system.signer_details(&request.progress.signers)?;
+        let attribution =
+            request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
+        command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
         let _admitted = self.system.admit_material(&command.change, request.deadline).await?;
         let mut has_synced = false;
         loop {

@@ -136,10 +136,6 @@ impl CallerRequests {
         {
             return Ok(GuardVerdict::Propose);
         }
-        // Without the audit log, the command would be proposed without its read set.
-        if !self.system.ensure_audit_log(request.deadline).await? {
-            return Err(model::Reject::no_audit_log().into());
-        }
         self.local.barrier().await?;
         self.local.read(|state| {
             // People should not be asked to approve a change that would fail.

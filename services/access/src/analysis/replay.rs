@@ -19,7 +19,7 @@ use crate::analysis::explain::last_groups;
 use crate::messages::{self, ChangedCall, PolicyTest};
 use crate::policies::validate_policy;
 use crate::render;
-use crate::service::{AccessService, require_access_control};
+use crate::service::AccessService;
 use crate::validate::{self, invalid};
 
 const TESTED_CALLS_DEFAULT: u32 = 1_000;
@@ -43,7 +43,6 @@ impl AccessService {
             let scope = &authz.resource().scope;
             let current = authz.resource().policies().filter(|it| it.scope() == scope).cloned();
             let key_policy = authz.resource().key_policy().cloned();
-            require_access_control(authz)?;
             Ok((current.collect::<Vec<_>>(), key_policy, view::group_bindings(authz, scope)?))
         };
         let (permit, ReadResponse { value: (current, key_policy, groups), index }) =

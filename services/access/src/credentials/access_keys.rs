@@ -114,7 +114,6 @@ impl AccessService {
                 active_epoch(authz)?,
             ))
         };
-        self.system.ensure_access_control(request.deadline).await?;
         let (permit, response) = self.requests.decide::<ChangeAccess, _>(request, read).await?;
         let (holder, persons, expires_at, scope, region, epoch) = response.value;
         let (wrapped, secret) = generate(id, epoch).await?;

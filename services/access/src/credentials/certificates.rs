@@ -60,7 +60,6 @@ impl AccessService {
             let end = authz.now().plus(validate::span("ttl", new.ttl, TTL_DEFAULT, TTL_MAX)?);
             Ok((holder, escalation.inherited_persons(), end))
         };
-        self.system.ensure_access_control(request.deadline).await?;
         let (permit, response) = self.requests.decide::<ChangeAccess, _>(request, read).await?;
         let (holder, persons, end) = response.value;
         let not_pem =

@@ -135,13 +135,8 @@ impl AccessService {
                 expected: authz.request().precondition.expected(Some(machine.revision)),
             })
         };
-        self.system.ensure_access_control(request.deadline).await?;
-        let (permit, decided) = self
-            .requests
-            .decide::<pipeline::ChangeAccess, _>(request, |authz| {
-                crate::service::require_access_control(authz).and_then(|()| { decide }(authz))
-            })
-            .await?;
+        let (permit, decided) =
+            self.requests.decide::<pipeline::ChangeAccess, _>(request, decide).await?;
         request.progress.approval.needs_second_admin = needs_second_admin;
         Ok(self.requests.commit(request, permit, decided.value).await?.map(|id| (id, text)))
     }

@@ -94,7 +94,6 @@ impl AccessService {
             })
         };
         // Before this, tokens have no role bindings, so a restore would treat those as revoked.
-        self.system.ensure_access_control(request.deadline).await?;
         self.requests.read::<ReadCluster, _>(request, read).await
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use model::{
-    Binding, CreateToken, IssueRenewableToken, IssueToken, Principal, Records, Reject, RenewToken,
-    RevokeToken, RoleHolder, SetTokenLifetime, Token, TokenDetails, default_scope, view,
+    Binding, IssueRenewableToken, IssueToken, Principal, Records, RenewToken, RevokeToken,
+    RoleHolder, SetTokenLifetime, Token, TokenDetails, default_scope, view,
 };
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
@@ -18,7 +18,7 @@ use crate::credentials::derived_sessions::LINK_NAME;
 use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
-use crate::service::{AccessService, ListPage, require_access_control};
+use crate::service::{AccessService, ListPage};
 use crate::validate::{self, invalid};
 
 /// The maximum length of a token's chain of parent tokens. It is small because every request made
@@ -45,7 +45,6 @@ impl AccessService {
         let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
         // Do not apply `?` yet: only an authorized caller may see a validation error.
         let token = build_token(request, (id, digest), new, is_confined);
-        self.system.ensure_access_control(request.deadline).await?;
         let created = if new.renewable && new.parent.is_some() {
             let decide = |authz: &AuthorizationContext<'_>| {
                 build_child(authz, token?).map(IssueRenewableToken)
@@ -56,11 +55,8 @@ impl AccessService {
                 .await?
         } else if new.parent.is_some() {
             self.requests.commit_self_service(request, |authz| build_child(authz, token?)).await?
-        } else if self.local.has_access_control() {
-            self.change(request, |authz| check_escalation(authz, token?)).await?
         } else {
-            let permit = self.requests.authorize::<ChangeAccess>(request).await?;
-            self.requests.commit(request, permit, to_legacy_change(token?, is_confined)?).await?
+            self.change(request, |authz| check_escalation(authz, token?)).await?
         };
         Ok(created.map(|token| (token.id, text)))
     }
@@ -75,14 +71,8 @@ impl AccessService {
             let list = (&authz.request().namespace, kind == TokenKind::Session);
             let after = page.after.as_deref();
             let mut tokens = Vec::new();
-            if view::access(authz)?.is_some() {
-                for id in view::token_ids(authz, list, after, page.size + 1)? {
-                    tokens.extend(view::token(authz, id)?);
-                }
-            } else if kind == TokenKind::Token {
-                tokens = view::tokens(authz)?;
-                tokens.retain(|token| Some(token.sort_key().as_str()) > after);
-                tokens.sort_by_cached_key(Token::sort_key);
+            for id in view::token_ids(authz, list, after, page.size + 1)? {
+                tokens.extend(view::token(authz, id)?);
             }
             let (tokens, next) = paginate(tokens, page, Token::sort_key);
             let can_list_all = authz.is_allowed(Right::ListTokens, &Scope::Cluster)?;
@@ -265,7 +255,6 @@ fn build_child(
     authz: &AuthorizationContext<'_>,
     mut token: IssueToken,
 ) -> Result<IssueToken, Error> {
-    require_access_control(authz)?;
     let caller = authz.caller();
     let escalation = EscalationCheck::new(authz)?;
     let (parent, parent_details) = caller
@@ -303,15 +292,6 @@ fn check_child_namespace(
         ));
     }
     if token_namespace.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
-}
-
-fn to_legacy_change(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
-    let IssueToken { id, name, digest, details, roles, .. } = token;
-    let roles: BTreeSet<_> = roles.into_iter().map(|(_, role)| role).collect();
-    if is_confined || roles.contains(&TokenRole::Admin) || !details.source.is_empty() {
-        return Err(Reject::access_control_unavailable().into());
-    }
-    Ok(CreateToken { id, name, digest, roles, ttl: details.ttl })
 }
 
 /// For a machine's session, how much longer the secret of its login is valid. A renewal must not
