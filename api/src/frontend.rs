@@ -292,7 +292,7 @@ where
         let (mut request, body) =
             screened.admit(&self.gateway, HttpBody::new(parts, body), route.body_max).await?;
         headers::check_content(&parts.method, &parts.headers, &body)?;
-        if route.action.can_need_approval() && self.gateway.has_approvals() {
+        if route.action.can_need_approval() {
             let text = std::str::from_utf8(&body)
                 .map_err(|_| ApiError::malformed("the body must be UTF-8"))?;
             request.set_original(OriginalRequest {

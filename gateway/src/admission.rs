@@ -69,11 +69,6 @@ impl<N: Node> Gateway<N> {
         &self.dispatcher
     }
 
-    /// Whether every node knows approvals. Older nodes reject a request that is prepared for one.
-    pub fn has_approvals(&self) -> bool {
-        self.dispatcher.node().state_format().is_ok_and(|it| it >= model::APPROVAL_FORMAT)
-    }
-
     /// This node's current time.
     pub fn now(&self) -> model_types::Time {
         self.dispatcher.node().environment().now()
@@ -217,13 +212,7 @@ where
             }
         }
         if let Some(rejection) = self.dispatcher.format_rejection(action, request.deadline).await? {
-            // Older leaders do not know the credentials of AWS clients.
-            if !matches!(
-                request.credential,
-                Credential::Signed(_) | Credential::RegisteredCertificate(_)
-            ) {
-                Box::pin(self.authenticate(request)).await?;
-            }
+            Box::pin(self.authenticate(request)).await?;
             return Err(rejection.into());
         }
         Ok(())

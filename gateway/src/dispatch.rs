@@ -311,7 +311,7 @@ impl<N: Node> Dispatcher<N> {
             return Err(NO_LEADER.into());
         }
         let is_operation = body.kind() == RequestKind::CryptoOperation && !request.dry_run;
-        let mut may_compute = is_operation && self.leader_accepts_records_of(request);
+        let mut may_compute = is_operation;
         loop {
             let started_at = Instant::now();
             let mut served_by = target;

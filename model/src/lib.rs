@@ -83,7 +83,7 @@ pub mod view {
     pub use crate::machine::was_applied;
     pub use crate::members::view::*;
     pub use crate::namespaces::view::*;
-    pub use crate::operations::view::{is_within_limits, key_usage, may_encrypt_again, usage};
+    pub use crate::operations::view::{key_usage, may_encrypt_again, usage};
     pub use crate::policies::view::*;
     pub use crate::sinks::view::{sink, sinks};
     pub use crate::succession::view::*;

@@ -75,11 +75,6 @@ pub(crate) struct BootstrapStatement {
     /// The bytes to sign, in base64.
     pub(crate) statement: String,
     pub(crate) fingerprint: String,
-    /// Whether the server's bootstrap request supports `minting`, the setting that controls whether
-    /// admins may grant themselves more roles. Older servers reject that field, and create a
-    /// cluster that allows it (`minting = open`).
-    #[serde(default)]
-    pub(crate) takes_minting: bool,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

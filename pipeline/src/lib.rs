@@ -60,7 +60,7 @@ pub use error::Error;
 pub use error::detail::{ErrorDetail, ErrorMessage};
 pub use handles::Pipeline;
 pub use handles::follower_records::FollowerRecords;
-pub use handles::local::{LocalState, active_epoch, state_format};
+pub use handles::local::{LocalState, active_epoch};
 pub use handles::operations::{CryptoOperations, OperationInput};
 pub use handles::recorder::{AuditRecorder, RemoteOutcome};
 pub use handles::requests::CallerRequests;

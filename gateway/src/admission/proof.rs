@@ -192,7 +192,7 @@ impl AdmittedRequest {
         }
     }
 
-    /// Keeps the HTTP request for approvers. Call this only if [`Gateway::has_approvals`].
+    /// Keeps the HTTP request for approvers.
     pub fn set_original(&mut self, original: pipeline::OriginalRequest) {
         self.metadata.original = Some(Arc::new(original));
     }
@@ -202,29 +202,14 @@ impl AdmittedRequest {
         self.metadata.reason = Some(reason);
     }
 
-    /// Lets the handler dispatch `action` too, if the cluster's storage format supports it.
-    pub async fn extend_to<N: Node>(
-        &mut self,
-        gateway: &Gateway<N>,
-        action: Action,
-    ) -> Result<(), GatewayError> {
-        if action.required_format().is_some() && !self.action.is_public() {
-            let deadline = self.metadata.deadline;
-            if let Some(rejection) = gateway.dispatcher.format_rejection(action, deadline).await? {
-                return Err(rejection.into());
-            }
-            self.action = action;
-        }
-        Ok(())
-    }
-
     /// Checks that a handler may dispatch `action`, which can differ from the action that the
     /// gateway checked the request for. Fails if `action` needs authentication and the original did
     /// not, or if it needs a newer storage format.
     pub(crate) fn check_action(&self, action: Action) -> Result<(), Error> {
         let admitted = self.action;
+        let checked_format = admitted.required_format().max(Some(model::FORMAT_SERVED));
         if (admitted.is_public() && !action.is_public())
-            || action.required_format() > admitted.required_format()
+            || action.required_format() > checked_format
         {
             return Err(Error::Internal(format!(
                 "admission for `{admitted}` does not cover `{action}`"

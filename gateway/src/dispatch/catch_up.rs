@@ -71,11 +71,6 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    /// Whether this node's copy of the state has reached `format`.
-    pub fn has_format(&self, format: u16) -> bool {
-        self.node().state_format().is_ok_and(|current| current >= format)
-    }
-
     /// Returns the rejection for an action that needs a newer state format than the cluster has.
     pub(crate) async fn format_rejection(
         &self,

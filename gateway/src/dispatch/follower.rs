@@ -12,21 +12,11 @@ use super::retry::AttemptError;
 use super::{AttemptOutcome, Dispatcher, unless_leader_changes};
 use crate::erased::DynRequest;
 use crate::forwarding::envelope;
-use crate::metadata::{Credential, RequestMetadata};
+use crate::metadata::RequestMetadata;
 use crate::metrics::{FOLLOWER_OPERATIONS, FollowerOutcome};
 use crate::node::Node;
 
 impl<N: Node> Dispatcher<N> {
-    /// Whether every possible leader can authenticate this request from its audit record. A leader
-    /// of release 0.4 declines the records of signed requests, which would then be computed twice.
-    pub(super) fn leader_accepts_records_of(&self, request: &RequestMetadata) -> bool {
-        !matches!(request.credential, Credential::Signed(_)) || self.has_format_7()
-    }
-
-    fn has_format_7(&self) -> bool {
-        self.node.state_format().is_ok_and(|format| format >= model::FORMAT_7)
-    }
-
     /// Makes one attempt on this node. Returns `None` if the request must go to the leader, because
     /// this node would reject it, could not compute it, or decided on outdated state.
     pub(super) async fn compute_as_follower(
@@ -38,7 +28,7 @@ impl<N: Node> Dispatcher<N> {
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> Option<AttemptOutcome> {
         let kind = body.kind();
-        let committer = self.records.committer(leader, request, self.has_format_7());
+        let committer = self.records.committer(leader, request);
         let on_follower = RequestProgress::on_follower(committer);
         let before = std::mem::replace(&mut context.progress, on_follower);
         let result = {

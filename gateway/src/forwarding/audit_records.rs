@@ -27,8 +27,7 @@ use crate::node::Node;
 /// The first byte of a message with audit records on the forwarding channel between nodes.
 pub const AUDIT_RECORDS_PREFIX: u8 = 6;
 
-/// A follower appends this byte to its audit records, to show that it checks the effects of
-/// requests. Followers of release 0.3 do not send it, and leaders of that release ignore it.
+/// Follows the groups in a message. A leader of release 0.5 declines records without it.
 const GUARDS_VERSION: u8 = 1;
 
 /// While this many messages await their verdicts, the next one collects records. The leader's cost
@@ -41,8 +40,8 @@ const COLLECTION_TIME_MAX: Duration = Duration::from_millis(2);
 /// The records of one caller that share a read set. A message is a list of groups, and its response
 /// has one verdict for each entry, in order.
 ///
-/// From state format 7 on, `entries` is empty, and the message ends with the entries of all groups in
-/// the log's encoding. That has no field names, so the leader decodes it much faster.
+/// In the message, `entries` is empty, and the entries of all groups follow at the end in the log's
+/// encoding. That has no field names, so the leader decodes it much faster.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordGroup {
@@ -56,7 +55,6 @@ struct QueuedRecord {
     credential: Credential,
     source: Option<IpAddr>,
     record: AuditRecord,
-    has_format_7: bool,
     reply: oneshot::Sender<RemoteVerdict>,
 }
 
@@ -73,7 +71,6 @@ pub(crate) struct RecordSender {
 struct RequestCommitter {
     sender: Arc<RecordSender>,
     leader: NodeId,
-    has_format_7: bool,
     credential: Credential,
     source: Option<IpAddr>,
 }
@@ -88,17 +85,10 @@ impl RecordSender {
         self: &Arc<Self>,
         leader: NodeId,
         request: &RequestMetadata,
-        has_format_7: bool,
     ) -> Arc<dyn RemoteCommitter> {
         let credential = request.credential.clone();
         let source = request.source;
-        Arc::new(RequestCommitter {
-            sender: Arc::clone(self),
-            leader,
-            has_format_7,
-            credential,
-            source,
-        })
+        Arc::new(RequestCommitter { sender: Arc::clone(self), leader, credential, source })
     }
 
     fn enqueue(self: &Arc<Self>, leader: NodeId, queued: QueuedRecord) {
@@ -117,21 +107,16 @@ impl RecordSender {
         // Let the requests that can run now add their records first. On an idle node there are none.
         tokio::task::yield_now().await;
         let queued = self.queues().remove(&leader).unwrap_or_default();
-        let has_format_7 = queued.iter().any(|record| record.has_format_7);
         let (mut groups, replies) = group_records(queued);
         if groups.is_empty() {
             return;
         }
-        let compact = has_format_7.then(|| {
-            let entries = groups.iter_mut().map(|group| std::mem::take(&mut group.entries));
-            trust::encode(&entries.collect::<Vec<_>>())
-        });
+        let entries = groups.iter_mut().map(|group| std::mem::take(&mut group.entries));
+        let entries = trust::encode(&entries.collect::<Vec<_>>());
         let message = encode_with(&|encoder| {
             encoder.write(&groups);
             encoder.write(&GUARDS_VERSION);
-            if let Some(compact) = &compact {
-                encoder.binary(compact);
-            }
+            encoder.binary(&entries);
         });
         let deadline = Instant::now() + REMOTE_COMMIT_TIMEOUT;
         let format = ForwardFormat::AuditRecords;
@@ -165,9 +150,8 @@ fn group_records(
     queued.sort_by(|a, b| (&a.record.read_set, a.source).cmp(&(&b.record.read_set, b.source)));
     let mut groups = Vec::<RecordGroup>::new();
     let mut replies = Vec::with_capacity(queued.len());
-    for QueuedRecord {
-        credential, source, record: AuditRecord { read_set, entry }, reply, ..
-    } in queued
+    for QueuedRecord { credential, source, record: AuditRecord { read_set, entry }, reply } in
+        queued
     {
         let is_same = |group: &&mut RecordGroup| {
             group.read_set == read_set && group.source == source && group.credential == credential
@@ -186,8 +170,7 @@ impl RemoteCommitter for RequestCommitter {
         let (reply, verdict) = oneshot::channel();
         let credential = self.credential.clone();
         let source = self.source;
-        let has_format_7 = self.has_format_7;
-        let queued = QueuedRecord { credential, source, record, has_format_7, reply };
+        let queued = QueuedRecord { credential, source, record, reply };
         self.sender.enqueue(self.leader, queued);
         Box::pin(async { verdict.await.unwrap_or(RemoteVerdict::Unknown) })
     }
@@ -209,23 +192,19 @@ pub async fn serve_audit_records<N: Node>(
     payload: Bytes,
 ) -> Result<Bytes, DecodeError> {
     let mut message = Decoder::new(&payload);
-    let mut groups: Vec<RecordGroup> = message.read()?;
-    if message.read::<u8>().unwrap_or(0) < GUARDS_VERSION || !node.is_migrated() {
-        // The follower then forwards these requests, so that this node's guards apply to them.
-        let count = groups.iter().map(|group| group.entries.len()).sum();
+    let groups: Vec<RecordGroup> = message.read()?;
+    let _guards_version: u8 = message.read()?;
+    let entries: Vec<Vec<AuditedOperation>> =
+        trust::decode(message.binary()?).map_err(|_| expected("audit records"))?;
+    if !node.is_migrated() {
+        let count = entries.iter().map(Vec::len).sum();
         return Ok(Bytes::from_owner(encode(&vec![RemoteVerdict::Declined; count])));
     }
-    if let Ok(compact) = message.binary() {
-        let entries: Vec<_> = trust::decode(compact).map_err(|_| expected("audit records"))?;
-        for (group, entries) in groups.iter_mut().zip(entries) {
-            group.entries = entries;
-        }
-    }
-    let groups = groups.into_iter().map(|group| FollowerRecords {
+    let groups = groups.into_iter().zip(entries).map(|(group, entries)| FollowerRecords {
         credential: group.credential.to_verifiable(),
         source: group.source,
         read_set: Arc::unwrap_or_clone(group.read_set),
-        entries: group.entries,
+        entries,
     });
     Ok(Bytes::from_owner(encode(&node.commit_for_follower(from, groups.collect()).await)))
 }

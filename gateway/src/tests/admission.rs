@@ -76,78 +76,56 @@ async fn admission_for_a_public_action_does_not_cover_other_actions() {
     }
 }
 
-/// Admits a request for an action of the newest state format on node 1, both directly and by
-/// extending an older action.
-async fn admit_newest_action(prepare: impl Fn(&MockCluster)) -> [Result<(), GatewayError>; 2] {
-    const NEWEST: Action = Action::ShowTransitKey;
-    let [direct, extended] = [(); 2].map(|()| MockCluster::new(Some(2)));
-    prepare(&direct);
-    prepare(&extended);
-    let gateway = direct.gateway(1);
+/// Admits a request on node 1, for an action that the mock's old state formats lack.
+async fn admit_newer_action(cluster: &MockCluster) -> Result<(), GatewayError> {
+    admit(cluster, Action::ShowTransitKey).await
+}
+
+async fn admit(cluster: &MockCluster, action: Action) -> Result<(), GatewayError> {
+    let gateway = cluster.gateway(1);
     let incoming = IncomingRequest::<GatewayError> {
         protocol: crate::Protocol::Rest,
-        action: NEWEST,
+        action,
         ids: &gateway.request_ids(None),
         client: &ClientInfo::default(),
         credential: Ok(request().credential),
     };
-    let mut admitted = AdmittedRequest::for_tests(Action::Encrypt, request());
-    [
-        gateway.serve(incoming, |_| async { Ok(()) }).await.result,
-        admitted.extend_to(&extended.gateway(1), NEWEST).await,
-    ]
+    gateway.serve(incoming, |_| async { Ok(()) }).await.result
 }
 
 #[tokio::test]
 async fn a_node_that_has_just_joined_catches_up_before_it_checks_the_state_format() {
-    assert_eq!(admit_newest_action(|cluster| cluster.lag(1)).await, [Ok(()), Ok(())]);
+    let cluster = MockCluster::new(Some(2));
+    cluster.lag(1);
+    assert_eq!(admit_newer_action(&cluster).await, Ok(()));
 }
 
 #[tokio::test]
 async fn a_node_without_a_leader_does_not_trust_its_old_state_format() {
-    let results = admit_newest_action(|cluster| {
-        cluster.lag(1);
-        cluster.lose_leader();
-    });
-    let no_leader = Err(Error::NotLeader { leader: None }.into());
-    assert_eq!(results.await, [no_leader.clone(), no_leader]);
+    let cluster = MockCluster::new(None);
+    cluster.lag(1);
+    assert_eq!(admit_newer_action(&cluster).await, Err(Error::NotLeader { leader: None }.into()));
 }
 
 #[tokio::test]
 async fn an_action_is_rejected_if_the_cluster_has_an_older_state_format() {
-    let rejection = Err(Error::from(model::Reject::NeedsFormat { needed: 5, current: 3 }).into());
-    for old_nodes in [&[1][..], &[1, 2]] {
-        let results = admit_newest_action(|cluster| {
-            for node in old_nodes {
-                cluster.inject_fault(*node, Fault::OldFormat);
-            }
-        });
-        assert_eq!(results.await, [rejection.clone(), rejection.clone()], "{old_nodes:?}");
-    }
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(1, Fault::OldFormat);
+    let rejection = Error::from(model::Reject::NeedsFormat { needed: 5, current: 3 });
+    assert_eq!(admit_newer_action(&cluster).await, Err(rejection.into()));
 }
 
 #[tokio::test]
 async fn only_probes_are_admitted_before_the_migration() {
     let cluster = MockCluster::new(Some(2));
-    let admit = async |action| {
-        let gateway = cluster.gateway(1);
-        let incoming = IncomingRequest::<GatewayError> {
-            protocol: crate::Protocol::Rest,
-            action,
-            ids: &gateway.request_ids(None),
-            client: &ClientInfo::default(),
-            credential: Ok(request().credential),
-        };
-        gateway.serve(incoming, |_| async { Ok(()) }).await.result
-    };
     cluster.join(1);
-    assert_eq!(admit(Action::Encrypt).await, Ok(()), "a new node catches up first");
+    assert_eq!(admit(&cluster, Action::Encrypt).await, Ok(()), "a new node catches up first");
 
     cluster.inject_fault(1, Fault::NotMigrated);
     for action in Action::ALL.iter().copied() {
         let is_probe = ["live", "ready", "settled", "health"].contains(&&*action.to_string());
         let expected = if is_probe { Ok(()) } else { Err(GatewayError::NotMigrated) };
-        assert_eq!(admit(action).await, expected, "{action}");
+        assert_eq!(admit(&cluster, action).await, expected, "{action}");
     }
 }
 

@@ -118,15 +118,6 @@ fn check_limits(
     }
 }
 
-/// Whether the key's usage limits allow a signature.
-pub fn is_within_limits(
-    records: &dyn Records,
-    signature: SignatureInChange,
-) -> Result<bool, StateReadError> {
-    let verdict = BatchUsage::default().count(records, &[signature.into()], Time::default())?;
-    Ok(verdict == CommitVerdict::Stands)
-}
-
 /// Whether the key's usage limits and the version's limit on messages allow one more encryption.
 pub fn may_encrypt_again(
     records: &dyn Records,

@@ -3,7 +3,7 @@
 use model_types::{KeyId, Time, Version};
 use serde::{Deserialize, Serialize};
 
-pub use super::count::{is_within_limits, may_encrypt_again};
+pub use super::count::may_encrypt_again;
 use super::counters::read_counter;
 use crate::keys::Limits;
 use crate::machine::{Records, StateReadError};

@@ -31,23 +31,13 @@ pub(crate) async fn initialise(
     minting: Option<Minting>,
 ) -> Result<BootstrapResponse, String> {
     let unsigned = admin.prepare().await?;
-    if !unsigned.takes_minting {
-        let reason = "the server is an older program, or its `format_max` is below 4";
-        match minting {
-            Some(Minting::Within) => {
-                return Err(format!("--minting within is not possible: {reason}"));
-            }
-            Some(Minting::Open) => {}
-            None => print_stderr(format_args!("minting will be `open`: {reason}")),
-        }
-    }
     let statement = STANDARD.decode(&unsigned.statement).map_err(|error| error.to_string())?;
     let sign = |key: &OperatorKey| STANDARD.encode(key.sign(crypto::sign::MEMBER, &statement));
     let request = BootstrapRequest {
         operators: keys.iter().map(|key| STANDARD.encode(key.public().0)).collect(),
         threshold,
         signatures: keys.iter().map(sign).collect(),
-        minting: minting.filter(|_| unsigned.takes_minting),
+        minting,
     };
     Ok(admin.bootstrap(&request).await?)
 }

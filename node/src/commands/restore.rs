@@ -105,8 +105,7 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         "the backup is {verdict}: cluster {} at index {}, {} records, complete up to {}",
         backup.summary.cluster, backup.summary.index, backup.summary.records, coverage.complete_at
     ));
-    let tombstones =
-        tombstones.map(|file| read_tombstones(&file, &backup.cluster, config.format_max));
+    let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster));
     let tombstones = tombstones.transpose()?;
     let credentials =
         if restore.suspend_credentials { OldCredentials::Suspend } else { OldCredentials::Drop };

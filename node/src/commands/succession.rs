@@ -233,7 +233,7 @@ pub(crate) fn plan_successor<R: Records>(
     };
     // Fail early if the new cluster's data format version would exceed this node's `format_max`
     // setting, because the node would then refuse to open the data.
-    let format = cluster.format.max(credentials.required_format());
+    let format = cluster.format;
     let format_max = storage.format_max;
     if format > format_max {
         return Err(format!(

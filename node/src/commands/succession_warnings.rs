@@ -1,8 +1,8 @@
 //! Tells the operator of a restore or recovery what the new cluster lacks, and what was in doubt.
 
 use model::{
-    CredentialHandling, DroppedRecords, FORMAT_7, KeyReference, Records, StateReadError,
-    SuccessionCause, SuccessionNote, SuccessionPlan, view,
+    CredentialHandling, DroppedRecords, KeyReference, Records, StateReadError, SuccessionCause,
+    SuccessionNote, SuccessionPlan, view,
 };
 
 use super::backup_source::Coverage;
@@ -31,15 +31,11 @@ pub(super) fn warnings(
         all.push(describe(&SuccessionNote::AccessNotCovered, plan));
     }
     all.extend(notes.iter().map(|note| describe(note, plan)));
-    all.push(if plan.format >= FORMAT_7 {
+    all.push(
         "pending destructions and expiries erase nothing until seven days after the cluster first \
          serves, because they may have been cancelled: review them with `strongroom doctor`"
-            .to_owned()
-    } else {
-        "pending destructions and expiries are postponed to seven days from now. With a `format_max` \
-         below 7, those days count even if the server is not running, and `doctor` does not list them"
-            .to_owned()
-    });
+            .to_owned(),
+    );
     if let Some(linked) = describe_linked(&linked_keys(records)?) {
         all.push(format!(
             "linked keys: {linked}. They sign only if a node has the `[signing_tokens]` section, and \

@@ -6,8 +6,8 @@ use crypto::sign::OperatorPublic;
 use crypto::signed::{SignedStatement, SignedStatementError, TOMBSTONES};
 use hex::FromHex;
 use model::{
-    AccessTombstones, Cluster, Compromise, LIFECYCLE_FORMAT, MaterialId, Phase, Principal,
-    Revocation, Tombstone, TombstoneState, Tombstones,
+    AccessTombstones, Cluster, Compromise, MaterialId, Phase, Principal, Revocation, Tombstone,
+    TombstoneState, Tombstones,
 };
 use model_types::{ClusterId, KeyId, Lineage, Serial, Time, Version};
 
@@ -15,16 +15,12 @@ use super::shared::text;
 use crate::logging::print_stderr;
 
 /// Reads a list for a backup of `cluster`, which will be restored in the state format `format`.
-pub(super) fn read_tombstones(
-    file: &Path,
-    cluster: &Cluster,
-    format: u16,
-) -> Result<Tombstones, String> {
+pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String> {
     let contents = files::read_long_text(file).map_err(text)?;
-    parse_list(&contents, cluster, format).map_err(|error| format!("{}: {error}", file.display()))
+    parse_list(&contents, cluster).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-fn parse_list(contents: &str, cluster: &Cluster, format: u16) -> Result<Tombstones, String> {
+fn parse_list(contents: &str, cluster: &Cluster) -> Result<Tombstones, String> {
     let signed = SignedStatement::parse(contents).map_err(text)?;
     let parsed = serde_json::from_slice::<wire::TombstoneList>(signed.unverified().1);
     // An unrelated cluster has other operators too, so its list would fail as badly signed.
@@ -46,7 +42,7 @@ fn parse_list(contents: &str, cluster: &Cluster, format: u16) -> Result<Tombston
         )
     })?;
     let wire::TombstoneList { keys: list, access } = parsed.map_err(text)?;
-    check_tombstone_version(&list, format)?;
+    check_tombstone_version(&list)?;
     let malformed = || "it contains a malformed tombstone".to_owned();
     Ok(Tombstones {
         cluster: ClusterId::parse(&list.cluster_id),
@@ -99,9 +95,9 @@ fn parse_material(material: &wire::TombstoneMaterial) -> Option<MaterialId> {
 }
 
 /// Checks the format version of a tombstone list (the keys revoked since a backup). Fails if it is
-/// too new for this program. Warns if the list or the state format is too old to represent compromised
+/// too new for this program. Warns if the list is too old to represent compromised
 /// keys, which are then restored as merely disabled.
-fn check_tombstone_version(list: &wire::Tombstones, format: u16) -> Result<(), String> {
+fn check_tombstone_version(list: &wire::Tombstones) -> Result<(), String> {
     let version = list.version.unwrap_or(1);
     let newest = wire::Tombstones::VERSION;
     if version > newest {
@@ -109,15 +105,15 @@ fn check_tombstone_version(list: &wire::Tombstones, format: u16) -> Result<(), S
             "the list has version {version}, and this program reads up to {newest}: use a newer program"
         ));
     }
-    let cause = match version {
-        1 => "a version 1 list of tombstones",
-        _ if format < LIFECYCLE_FORMAT => "a `format_max` below 4",
-        _ => return Ok(()),
-    };
-    if list.tombstones.iter().any(|tombstone| tombstone.state != wire::TombstoneState::Destroyed) {
+    if version == 1
+        && list
+            .tombstones
+            .iter()
+            .any(|tombstone| tombstone.state != wire::TombstoneState::Destroyed)
+    {
         print_stderr(format_args!(
-            "warning: with {cause}, keys that were compromised or deactivated after the backup are \
-             only disabled: mark them again before you enable any key"
+            "warning: with a version 1 list of tombstones, keys that were compromised or deactivated \
+             after the backup are only disabled: mark them again before you enable any key"
         ));
     }
     Ok(())

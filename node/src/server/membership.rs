@@ -24,10 +24,6 @@ use crate::slot;
 
 /// How long a joining node keeps asking to be admitted.
 const JOIN_TIMEOUT: Duration = Duration::from_hours(24);
-/// The first data format version that supports the `minting` setting, which can forbid admins to
-/// grant themselves more roles. A cluster created with an older format allows that (`minting =
-/// open`).
-const MINTING_FORMAT: u16 = 4;
 pub(super) const DRAIN_GRANTED: DrainResponse = DrainResponse { may_go: true, why: None };
 
 /// Serves health checks until the node belongs to a cluster. Returns `None` on shutdown.
@@ -185,7 +181,6 @@ fn bootstrap_statement(node: &NodeContext, prepared: &PreparedBootstrap) -> Boot
     BootstrapStatement {
         statement: encode(statement.to_bytes()),
         fingerprint: statement.fingerprint(),
-        takes_minting: node.config.format_max >= MINTING_FORMAT,
     }
 }
 

@@ -5,11 +5,6 @@ use std::collections::BTreeMap;
 
 use model_types::{Effect, Right};
 
-/// The state format version that a cluster needs before policies may use the groups of effects,
-/// such as `any_decrypt`. Nodes on older releases treat these groups as empty, and would ignore a
-/// `forbid` that names one.
-pub(crate) const EFFECT_GROUPS_FORMAT: u16 = 5;
-
 /// The groups of effects, each with the actions that always have the effect.
 pub(crate) fn effect_groups() -> BTreeMap<&'static str, Vec<Right>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();

@@ -3,13 +3,8 @@
 use model_types::{Name, Right, Scope};
 use sha2::{Digest, Sha256};
 
-use crate::attributes::AttributeSet;
-use crate::groups::EFFECT_GROUPS_FORMAT;
 use crate::statement::Statement;
 use crate::syntax;
-
-/// The first state format whose nodes all have `context.aws` in their schema.
-const AWS_CONTEXT_FORMAT: u16 = 6;
 
 /// A stored policy and its parsed statements.
 #[derive(Debug)]
@@ -63,22 +58,6 @@ impl Policy {
     /// Returns the policy's statements in source order.
     pub fn statements(&self) -> &[Statement] {
         &self.statements
-    }
-
-    /// Returns the minimum state format version that the cluster needs before it may store this
-    /// policy, and the feature that needs it. This is `None` unless the policy uses a feature that
-    /// nodes on older releases would evaluate incorrectly.
-    pub fn required_format(&self) -> Option<(u16, &'static str)> {
-        let names_aws = |statement: &Statement| {
-            let mentions = statement.mentions();
-            mentions.contains(AttributeSet::AWS)
-                && !mentions.contains(AttributeSet::WHOLE_CONTEXT.public())
-        };
-        if self.statements.iter().any(names_aws) {
-            return Some((AWS_CONTEXT_FORMAT, "conditions on `context.aws`"));
-        }
-        let has_groups = self.statements.iter().any(|it| !it.effect_groups.is_empty());
-        has_groups.then_some((EFFECT_GROUPS_FORMAT, "the action groups `any_*`"))
     }
 
     /// Returns the name that identifies this policy in audit records.

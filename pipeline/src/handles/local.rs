@@ -93,7 +93,9 @@ impl LocalState {
 
     /// The version of the state format that the cluster uses, as far as this node knows.
     pub fn state_format(&self) -> Result<u16, Error> {
-        Ok(self.read(|view| state_format(view))?)
+        Ok(self
+            .read(|view| view::cluster(view))?
+            .map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
     }
 
     pub fn node(&self) -> &NodeInfo {
@@ -180,11 +182,6 @@ impl LocalState {
         let member = self.0.replica.read(|view| view::member(view, node)).ok().flatten();
         member.filter(|member| member.role.serves_clients()).map(|member| member.api_address)
     }
-}
-
-/// The version of the state format in `records`. Before bootstrap, this is the oldest format.
-pub fn state_format(records: &dyn Records) -> Result<u16, StateReadError> {
-    Ok(view::cluster(records)?.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
 }
 
 /// The KEK epoch under which new key material must be wrapped.

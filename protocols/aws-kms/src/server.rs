@@ -16,7 +16,7 @@ use gateway::{
     RequestIds, RequestKind, RequestOptions, ScreenedRequest, Services,
 };
 use model_types::limits::BODY_MAX;
-use model_types::{Action, AwsAction, Namespace};
+use model_types::{AwsAction, Namespace};
 use pipeline::{Error, IdempotencyKey, RequestTarget, SignatureFailure};
 use tokio::time::Instant;
 
@@ -25,10 +25,6 @@ use crate::error::{AwsError, Code};
 use crate::operations::{self, GET_CALLER_IDENTITY, Operation};
 use crate::reply::{Reply, error_response, sts_error_response};
 use crate::{sigv4, web_identity, xks};
-
-/// An action that needs the same state format as access keys, used to check that the cluster has
-/// reached that format.
-const NEWEST_ACTION: Action = Action::CreateUnnamedKey;
 
 /// Renders overload errors for the gateway's HTTP server.
 #[derive(Debug)]
@@ -151,8 +147,7 @@ async fn handle(
     (head, body): (&Parts, Body),
     operation: &'static Operation,
 ) -> Result<Reply, RequestError<AwsError>> {
-    let (mut request, body) = screened.admit(gateway, HttpBody::new(head, body), BODY_MAX).await?;
-    request.extend_to(gateway, NEWEST_ACTION).await?;
+    let (request, body) = screened.admit(gateway, HttpBody::new(head, body), BODY_MAX).await?;
     let dispatcher = gateway.dispatcher();
     let (namespace, principal) = dispatcher
         .claimed_identity(&request)

@@ -82,11 +82,6 @@ impl<'a> Session<'a> {
         self.gateway.now()
     }
 
-    /// Whether this node knows that every member runs release 0.4 or later.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.gateway.dispatcher().has_format(model::FORMAT_6)
-    }
-
     /// What the message has shown about the client, for the listener's limits.
     pub(crate) fn outcome(&self) -> RequestOutcome {
         match (self.was_rejected.load(Relaxed), self.was_served.load(Relaxed)) {

@@ -29,8 +29,6 @@ pub(crate) struct Call<'a> {
     pub(crate) matched: &'a MatchedRoute<'a>,
     pub(crate) request: AdmittedRequest,
     pub(crate) fields: Fields<'a>,
-    /// Whether this node knows that every member runs release 0.4 or later.
-    pub(crate) is_upgraded: bool,
 }
 
 /// The key that a request's path names.

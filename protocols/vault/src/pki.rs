@@ -73,8 +73,6 @@ async fn issue_for(
     let now = call.now();
     let Lifetime { ttl, not_after } = read_lifetime(fields, now)?;
     let wanted_end = ttl.map(|ttl| now.plus(ttl));
-    // A leader that runs release 0.4 knows only `ttl`.
-    let not_after = not_after.filter(|_| call.gateway.dispatcher().has_format(model::FORMAT_7));
     let ttl = ttl.filter(|_| not_after.is_none());
     let common_name =
         Some(fields.text("common_name")?.into_owned()).filter(|name| !name.is_empty());

@@ -226,7 +226,7 @@ impl Server {
         let body_max = if has_ciphertexts { CIPHERTEXTS_BODY_MAX } else { BODY_MAX };
         let (request, body) =
             screened.admit(&self.gateway, HttpBody::new(head, body), body_max).await?;
-        let mut request = request.with_options(RequestOptions {
+        let request = request.with_options(RequestOptions {
             namespace: location.namespace.clone(),
             ..RequestOptions::default()
         });
@@ -234,12 +234,6 @@ impl Server {
             self.gateway.dispatcher().dispatch(&request, &Authenticate {}).await?;
             return Ok(sys::help(location, &self.options.mounts));
         };
-        // Most handlers may dispatch a request that only upgraded clusters know.
-        let is_upgraded = self.gateway.dispatcher().has_format(model::FORMAT_6);
-        let newest = if is_upgraded { Action::DeleteTransitKey } else { Action::ShowTransitKey };
-        if matched.route.action.required_format() <= newest.required_format() {
-            request.extend_to(&self.gateway, newest).await?;
-        }
         let is_form =
             head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(FORM));
         let form = is_form.then(|| form_to_json(&body)).flatten();
@@ -253,7 +247,6 @@ impl Server {
             matched,
             request,
             fields,
-            is_upgraded,
         };
         let reply = run_with_current_key(&call).await?;
         Ok(warn_of_unknown_fields(reply, &call.fields.unknown(matched.route.fields)))

@@ -27,7 +27,7 @@ use crate::consensus::messages::{
 };
 use crate::consensus::raft::{Raft, read_index, term};
 use crate::consensus::readiness::Readiness;
-use crate::consensus::successor::{TRANSFER_CHECK_FORMAT, TransferTarget};
+use crate::consensus::successor::TransferTarget;
 use crate::disk_budget::DiskBudget;
 use crate::fatal::FatalSignal;
 use crate::fencing::fence::{FenceState, PromiseCheck};
@@ -140,7 +140,7 @@ impl RaftHandler {
                 self.check_candidate(from, &request)?;
                 self.promises.record_vote(from, &request.vote);
                 if rpc.leadership_transfer {
-                    request.leadership_transfer_from = self.transferring_leader(&rpc.vote).await;
+                    request.leadership_transfer_from = self.successor.announced_by(&rpc.vote).await;
                 }
                 let response = self.withhold_if_fenced(self.raft()?.vote(request)).await?;
                 encode_response(response.map(VoteReply::from))
@@ -264,16 +264,6 @@ impl RaftHandler {
     fn holds_promised(&self, from: NodeId, promised: &PeerPromises) -> bool {
         let check = self.fence_state.check_report(from, promised);
         check.map_err(|error| self.fatal.raise(error.to_string())) == Ok(PromiseCheck::Passed)
-    }
-
-    /// Returns the vote of the leader that is transferring its leadership to `candidate`. Without
-    /// that vote, openraft denies the candidate while the current leader's lease lasts.
-    async fn transferring_leader(&self, candidate: &Vote) -> Option<Vote> {
-        let cluster = self.state.read(|view| model::view::cluster(view)).ok()?;
-        if cluster.is_some_and(|cluster| cluster.format < TRANSFER_CHECK_FORMAT) {
-            return Some(self.raft.get()?.metrics().borrow_watched().vote);
-        }
-        self.successor.announced_by(candidate).await
     }
 
     /// Runs a Raft call but withholds its response if this node is fenced because it may have lost

@@ -40,7 +40,7 @@ pub(crate) enum RaftMessage {
     SnapshotPart(SnapshotPart),
     /// Asks the leader to confirm its leadership with a quorum.
     LeaderConfirmation,
-    /// An `Append` that may overlap others. It is sent only from state format 7 on.
+    /// An `Append` that may overlap others.
     OrderedAppend(AppendPosition, AppendRpc),
 }
 

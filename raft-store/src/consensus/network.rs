@@ -83,14 +83,14 @@ pub(crate) struct RaftTransport {
 }
 
 impl RaftTransport {
-    /// Whether every member's release handles overlapping requests in order.
+    /// Whether the members handle overlapping requests in order. A node that leads before the
+    /// migration may have followers of a release that does not.
     pub(crate) fn members_keep_order(&self) -> bool {
-        let cluster = self.state.read(|view| model::view::cluster(view));
-        cluster.ok().flatten().is_some_and(|cluster| cluster.format >= model::FORMAT_7)
+        let step = self.state.read(|view| model::view::next_migration_step(view));
+        step.is_ok_and(|step| step != Some(model::MigrationStep::SwitchFormat))
     }
 
-    /// Requests a member's disk status. Returns `None` if the call fails or the member's release
-    /// does not support it.
+    /// Requests a member's disk status. Returns `None` if the call fails.
     pub(crate) async fn request_disk_status(
         &self,
         target: u64,

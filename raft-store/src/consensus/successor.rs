@@ -11,10 +11,6 @@ use tokio::time::timeout;
 
 use crate::types::{TypeConfig, Vote};
 
-/// The first version of the cluster's state format in which voters verify leadership transfers. A
-/// vote request flagged as a transfer then bypasses the leader's lease only if the leader chose
-/// that candidate.
-pub(crate) const TRANSFER_CHECK_FORMAT: u16 = 4;
 /// How long a voter waits for the leader's transfer announcement, which can arrive after the
 /// target's vote request.
 const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ pub(crate) mod review_limiter;
 mod show;
 mod warnings;
 
-use model::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
+use model::{DeleteIssuer, Issuer, PutIssuer, view};
 use model_types::issuer::IssuerKind;
 use model_types::{Name, Revision};
 use pipeline::{
@@ -187,9 +187,7 @@ impl AccessService {
             Ok((_, body)) if body.config.jwts().is_some_and(|it| it.rules.has_email_subject()) => {
                 Ok(body.config.options().require_verified_email)
             }
-            Ok(_) | Err(Error::NotFound(_)) => {
-                Ok((self.local.state_format()? >= ISSUER_OPTIONS_FORMAT).then_some(true))
-            }
+            Ok(_) | Err(Error::NotFound(_)) => Ok(Some(true)),
             Err(error) => Err(error),
         }
     }

@@ -48,7 +48,6 @@ impl AccessService {
         let policy = validate_policy(request.scope(), id.clone(), text.clone()).await?;
         let warnings = self.policy_warnings(policy.scope(), id, text).await?;
         let decide = |authz: &AuthorizationContext<'_>| {
-            check_format(authz, &policy)?;
             EscalationCheck::new(authz)?.check_policy(&policy)?;
             let revision = view::policy(authz, policy.scope(), id)?.map(|it| it.revision);
             Ok(PutPolicy {
@@ -194,21 +193,6 @@ pub(crate) async fn validate_policy(scope: Scope, id: Name, text: String) -> Res
         )
     });
     validating.await.map_err(|error| Error::Internal(error.to_string()))?
-}
-
-fn check_format(authz: &AuthorizationContext<'_>, policy: &Policy) -> Result<(), Error> {
-    let Some((needed, feature)) = policy.required_format() else { return Ok(()) };
-    let current = pipeline::state_format(authz)?;
-    if current >= needed {
-        return Ok(());
-    }
-    Err(Error::WrongState(
-        format!(
-            "{feature} need state format {needed}, and the cluster is at format \
-         {current}: finish the upgrade of all nodes, or write the policy without them"
-        )
-        .into(),
-    ))
 }
 
 /// Fails with "not found" if the request targets a key that does not exist.

@@ -262,8 +262,7 @@ fn details(
     }
     let tally = authz.tally(approval, &quorums)?;
     let is_open = approval.is_open(authz.now());
-    // The state machine cancels such a request only at the next clock tick, and only from state
-    // format 6 on.
+    // The state machine cancels such a request only at the next clock tick.
     let has_ended = is_open && view::has_principal_ended(authz, &request.requester, authz.now())?;
     let state = match &approval.closed {
         Some(outcome) => outcome.state,

@@ -87,10 +87,6 @@ pub(crate) fn load_ca(
         .ok_or_else(|| Error::NotFound(format!("the CA {name}").into()))
 }
 
-pub(crate) fn has_format_7(records: &dyn Records) -> Result<bool, Error> {
-    Ok(view::cluster(records)?.is_some_and(|cluster| cluster.format >= model::FORMAT_7))
-}
-
 pub(crate) fn load_ca_key(records: &dyn Records, id: KeyId) -> Result<Key, Error> {
     view::key_by_id(records, id)?.ok_or_else(|| Error::Internal("a CA has no key".into()))
 }

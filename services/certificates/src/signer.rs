@@ -12,7 +12,6 @@ use tokio::time::Instant;
 
 use crate::chain::{has_revoked, signed_here};
 use crate::lifetime_hint::serial_suffix;
-use crate::service::has_format_7;
 use crate::{CaKeyVersion, CaKeys, CertificateService};
 
 /// Certificates are backdated by up to this much, so that verifiers with slow clocks accept them.
@@ -82,7 +81,7 @@ impl Signer {
                 "has been revoked, or a CA above it has: roll that CA over to a new key",
             ));
         }
-        if !links.is_empty() && has_format_7(records)? {
+        if !links.is_empty() {
             // This adds the records to the read set, so that a follower cannot miss a revocation.
             has_revoked(authz, &links)?;
         }

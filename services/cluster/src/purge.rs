@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use model::{Deletion, FORMAT_6, PurgeCopies, RecordPurge, Reject, view};
+use model::{Deletion, PurgeCopies, RecordPurge, Reject, view};
 use model_types::{NodeId, Revision, Span, Time};
 use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
 use tokio::time::{Instant, sleep};
@@ -105,9 +105,7 @@ impl PurgeService {
         let node = self.handles.local.node_id();
         let now = self.handles.local.now();
         self.handles.local.read(|view| {
-            let is_supported =
-                view::cluster(view)?.is_some_and(|cluster| cluster.format >= FORMAT_6);
-            let Some(member) = view::member(view, node)?.filter(|_| is_supported) else {
+            let Some(member) = view::member(view, node)? else {
                 return Ok(false);
             };
             let last = view::last_purge(view, node)?;

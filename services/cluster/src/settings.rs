@@ -8,7 +8,7 @@ use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
     PatchAuditSettings, PatchBackupBeforeUse, PatchKekPolicy, PatchKeySettings, PatchMinting,
     PatchPreferredZone, PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings,
-    ProtocolSettings, ProtocolSettingsPatch, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    ProtocolSettings, ProtocolSettingsPatch, Records, SafeguardsPatch, view,
 };
 use model_types::{Minting, ServeOn};
 use pipeline::{
@@ -136,11 +136,7 @@ impl SettingsService {
         let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = decision.await?;
         let minting = minting.filter(|requested| Some(*requested) != before.minting);
         let serve_on = serve_on.filter(|requested| Some(*requested) != before.serve_on);
-        // Before state format 7, the setting is off, and no command is needed to keep it so.
-        let has_format_7 =
-            cluster.as_ref().is_some_and(|cluster| cluster.format >= model::FORMAT_7);
-        let backup_before_use = backup_before_use.filter(|is_on| *is_on || has_format_7);
-        if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
+        if let Some(cluster) = cluster {
             let current = before.settings.min_destruction_after;
             let mut overrides = SafeguardOverride::for_settings(
                 current,
@@ -169,8 +165,7 @@ impl SettingsService {
         let certificate_names =
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
-        // Propose the oldest Raft command that can express this update, because newer commands are
-        // unavailable until the whole cluster has been upgraded.
+        // Each command contains the previous one. Propose the smallest that expresses this update.
         let up_to_audit = PatchAuditSettings {
             others: PatchSafeguards {
                 settings: settings.clone(),
@@ -193,7 +188,7 @@ impl SettingsService {
             let zone = (preferred_zone != before.preferred_zone)
                 .then(|| preferred_zone.clone().unwrap_or_default());
             let change = PatchBackupBeforeUse { others: up_to_protocols(up_to_audit), zone, is_on };
-            let _pause = if is_on && has_format_7 && !before.backup_before_use {
+            let _pause = if is_on && !before.backup_before_use {
                 Box::pin(self.backups.check_shared_destination(context.deadline)).await?;
                 self.handles.system.pause_new_material(context.deadline).await?
             } else {

@@ -11,7 +11,6 @@ use crate::handles::Handles;
 
 /// How long an expired token remains visible in listings.
 const EXPIRED_RETENTION: Span = Span(7 * 24 * 60 * 60 * 1000);
-const SWEEP_FORMAT: u16 = 4;
 const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of tokens of each kind deleted in one sweep.
@@ -61,11 +60,6 @@ impl TokenSweeper {
 /// Returns the API tokens and join tokens that have been expired for longer than the retention
 /// period.
 fn find_expired(records: &dyn Records) -> Result<(Vec<TokenId>, Vec<TokenId>), StateReadError> {
-    // Delete nothing while the cluster can still be downgraded, so that the older release finds all
-    // its records.
-    if pipeline::state_format(records)? < SWEEP_FORMAT {
-        return Ok(Default::default());
-    }
     let now = view::now(records)?;
     let is_over = |expires_at: Time| expires_at.plus(EXPIRED_RETENTION) <= now;
     let tokens = view::tokens(records)?.into_iter();

@@ -81,9 +81,9 @@ async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &Faulty
                 "{hex}: {response}"
             );
         }
-        let legacy_response =
-            faulty.send_for_text(0, Channel::Forward, [&[1], value].concat()).await;
-        assert!(legacy_response.contains("end with format 4"), "{hex}: {legacy_response}");
+        // Release 0.1 forwarded requests under this prefix, with a token's hash as the credential.
+        let response = faulty.send_for_text(0, Channel::Forward, [&[1], value].concat()).await;
+        assert!(response.contains("an unknown kind of message"), "{hex}: {response}");
         let secret = join_secret.split('.').nth(2).expect("a join token has one");
         for token in [hex.clone(), join_secret.replace(secret, &hex)] {
             assert_eq!(

@@ -3,7 +3,6 @@
 use model_types::{Name, ScopeLevel};
 
 use super::case::scope;
-use crate::groups::effect_groups;
 use crate::{Policy, check, lint};
 
 fn valid(text: &str) -> Policy {
@@ -101,19 +100,4 @@ fn a_condition_that_no_request_satisfies_is_explained() {
         (forbid("create_key", r#"when { context.export == "true" }"#), "plaintext"),
         (forbid("any_assign_role", r#"when { context.roles.containsAny(["root"]) }"#), "admin"),
     ]);
-}
-
-#[test]
-fn an_effect_group_needs_format_5_wherever_it_is_written() {
-    for (group, members) in effect_groups() {
-        let policy = valid(&forbid(group, ""));
-        assert_eq!(policy.required_format().map(|(format, _)| format), Some(5));
-        assert_eq!(policy.statements()[0].rights().count(), members.len());
-    }
-    let escaped = forbid("use_keys", r#"when { action in [Action::"\u{61}ny_sign"] }"#);
-    assert_eq!(valid(&escaped).required_format().map(|(format, _)| format), Some(5));
-    let on_aws =
-        r#"forbid(principal, action == Action::"decrypt", resource) unless { context has aws };"#;
-    assert_eq!(valid(on_aws).required_format().map(|(format, _)| format), Some(6));
-    assert_eq!(valid(&forbid("use_keys", "// any_sign\n")).required_format(), None);
 }

@@ -60,9 +60,7 @@ impl AuthorizationContext<'_> {
             Scope::Cluster | Scope::Namespace(_) => None,
         });
         let mut targets = Vec::new();
-        let format = view::cluster(records)?.map_or(0, |cluster| cluster.format);
-        let storable = own_targets.iter().filter(|target| target.since_format() <= format);
-        for target in storable.cloned().chain(keys) {
+        for target in own_targets.iter().cloned().chain(keys) {
             let entry = (target.clone(), target.revision(records)?);
             let is_random = target.has_generated_name() && entry.1 == Revision::default();
             if !is_random && !targets.contains(&entry) {

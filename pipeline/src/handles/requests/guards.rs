@@ -1,7 +1,7 @@
 //! Applies the guards that read a change's effects: policies, ownership, safeguards, limits and
 //! approval rules. Every client's change passes through here before it is proposed, whatever its protocol.
 
-use model::{ChangeEffects, Command, FORMAT_7, Outcome, ReadSet, SignatureInChange, view};
+use model::{ChangeEffects, Command, Outcome, ReadSet, view};
 use model_types::{Effect, Right};
 use raft_store::View;
 
@@ -9,7 +9,7 @@ use super::guard_plan::{GuardFacts, GuardPlan};
 use crate::authz::permit::Authorization;
 use crate::{
     AuthorizationContext, CallerRequests, ChangeAccess, Error, PermitKind, RequestContext,
-    RequestProgress, state_format,
+    RequestProgress,
 };
 
 /// What to do with a command that no guard has denied.
@@ -32,8 +32,8 @@ impl CallerRequests {
         authorization: &mut Authorization,
         command: &Command,
     ) -> Result<GuardVerdict, Error> {
-        if let Some(signature) = command.change.signature() {
-            self.check_signature(request, signature)?;
+        if command.change.signature().is_some() {
+            self.charge_signature(request)?;
         }
         let subject = &mut authorization.subject;
         subject.needs_second_admin = request.progress.approval.needs_second_admin;
@@ -74,17 +74,10 @@ impl CallerRequests {
         self.check_approval(request, authorization, command, &effects).await
     }
 
-    /// Applies usage limits and the rate quota to a signature inside a change. From format 7 on, the
-    /// state machine also counts it, and so catches concurrent requests.
-    fn check_signature(
-        &self,
-        request: &RequestContext,
-        signature: SignatureInChange,
-    ) -> Result<(), Error> {
+    /// Applies the rate quota to a signature inside a change. The state machine applies the key's
+    /// usage limits, and so catches concurrent requests.
+    fn charge_signature(&self, request: &RequestContext) -> Result<(), Error> {
         self.local.read(|state| {
-            if state_format(state)? < FORMAT_7 && !view::is_within_limits(state, signature)? {
-                return Err(Error::LimitReached);
-            }
             let right = Right::SignCertificate;
             let is_charged = request.dry_run || request.action.used_right() == Some(right);
             match view::namespace(state, &request.namespace)?.filter(|_| !is_charged) {

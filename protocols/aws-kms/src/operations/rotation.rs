@@ -52,8 +52,7 @@ async fn set_period(call: &mut Call<'_>, period: Option<Span>) -> HandlerResult 
 
 pub(super) async fn rotate(call: &mut Call<'_>) -> HandlerResult {
     let (target, problem) = rotating_key(call).await?;
-    let keeps_schedule = call.gateway.dispatcher().has_format(model::FORMAT_6);
-    let request = RotateKey { keeps_schedule, ..RotateKey::new(target.name.clone()) };
+    let request = RotateKey { keeps_schedule: true, ..RotateKey::new(target.name.clone()) };
     call.dispatch_unless(problem, &request).await?;
     Ok(json!({"KeyId": call.key_arn(&target)?}).into())
 }

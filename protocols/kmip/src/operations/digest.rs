@@ -20,7 +20,7 @@ pub(super) async fn digest_of(
     session: &Session<'_>,
     object: &KeyObject,
 ) -> Result<Option<Attribute>, Failure> {
-    if !has_digest(session, object) {
+    if !object.may_fetch {
         return Ok(None);
     }
     let key = &object.key;
@@ -50,8 +50,4 @@ pub(super) async fn digest_of(
         // KMIP 1.1 added this field, but PyKMIP demands it in 1.0 too.
         tag::KEY_FORMAT_TYPE.enumeration(format),
     ]))))
-}
-
-pub(super) fn has_digest(session: &Session<'_>, object: &KeyObject) -> bool {
-    object.may_fetch && session.is_upgraded()
 }

@@ -48,9 +48,7 @@ async fn method(
         let options = parameters::oaep_options(&parameters)?;
         return match parameters::encryption_scheme(&options) {
             Some(scheme) => Ok(Method::Native(Some(scheme), None)),
-            None if session.is_upgraded() => Ok(Method::Native(None, Some(options.into()))),
-            None => Err(Reason::UnsupportedParameters
-                .because("these OAEP parameters need release 0.4 on every node")),
+            None => Ok(Method::Native(None, Some(options.into()))),
         };
     }
     let iv = payload.bytes_or_empty(tag::IV_COUNTER_NONCE)?;

@@ -6,7 +6,7 @@ use model_types::{State, UsageMask};
 use ttlv::Item;
 use ttlv::tag;
 
-use super::digest::{digest_of, has_digest};
+use super::digest::digest_of;
 use super::{Response, identifier};
 use crate::attributes::computed::{attributes_of, is_destroyed, properties_of, usage_limit};
 use crate::attributes::indexes::indexes_of;
@@ -63,7 +63,7 @@ pub(super) async fn get_attribute_list(session: &mut Session<'_>, payload: &Item
     let version = session.version;
     let mut seen = BTreeSet::new();
     let mut attributes = attributes_of(&object);
-    attributes.extend(has_digest(session, &object).then(digest_placeholder));
+    attributes.extend(object.may_fetch.then(digest_placeholder));
     attributes
         .retain(|attribute| attribute.exists_in(version) && seen.insert(attribute.name.clone()));
     let references =

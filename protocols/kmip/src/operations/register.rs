@@ -46,11 +46,10 @@ pub(super) async fn register(session: &mut Session<'_>, payload: &Item) -> Respo
         }
         None => bytes,
     };
-    let algorithm = match description.key_format.is_some_and(key_block::is_transparent_asymmetric) {
-        false => choose_algorithm(&mut template, &material)?,
-        true if session.is_upgraded() => Algorithm::Opaque,
-        // A node of release 0.3 could not return such a key.
-        true => return Err(key_block::unsupported_format()),
+    let algorithm = if description.key_format.is_some_and(key_block::is_transparent_asymmetric) {
+        Algorithm::Opaque
+    } else {
+        choose_algorithm(&mut template, &material)?
     };
     let object = template.finish(description.object_type, algorithm);
     Ok(vec![identifier(store(session, object, MaterialSource::Supplied(material)).await?)])

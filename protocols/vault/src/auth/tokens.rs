@@ -116,7 +116,7 @@ pub(crate) async fn renew(call: &Call<'_>, field: TokenField) -> HandlerResult {
     if !info.token.renewable {
         return Err(VaultError::rejected("lease is not renewable"));
     }
-    let may_shorten = ttl.is_some() && call.is_upgraded;
+    let may_shorten = ttl.is_some();
     let token = call.dispatch(&RenewToken { id, ttl, may_shorten }).await?.value;
     let capped = ttl.zip(info.ttl).filter(|(wanted, max)| wanted.0 > max.0);
     let reply =

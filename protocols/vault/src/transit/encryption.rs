@@ -191,8 +191,7 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
     let aad = fields.bytes("associated_data")?;
     let context = named.derivation_context(fields)?;
     let request = MakeDataKey {
-        // A leader of release 0.3 does not know this field, but can use the primary version.
-        version: version.filter(|_| call.is_upgraded),
+        version,
         allows_any_size: false,
         name: named.name.clone(),
         bits,
@@ -205,11 +204,6 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
         .dispatch(&request)
         .await
         .map_err(|error| named.context(KeyOperation::Encrypt).explain(error))?;
-    if version.is_some_and(|requested| requested != generated.version) {
-        return Err(VaultError::rejected(
-            "until the cluster is upgraded, `key_version` of a data key must be the latest version",
-        ));
-    }
     let data = ciphertext(&named, &generated);
     Ok(Reply::data(if wrapped_only {
         data

@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use crypto::key::PublicKey;
 use gateway::requests::{
-    ConfigureTransitKey, CreateTransitKey, DeleteTransitKey, ListKeys, RotateKey,
-    ScheduleKeyDestruction, ShowTransitKey, TrimTransitKey, Verify,
+    ConfigureTransitKey, CreateTransitKey, DeleteTransitKey, ListKeys, RotateKey, ShowTransitKey,
+    TrimTransitKey, Verify,
 };
 use gateway::{
     KeyFilter, SignItem, Signable, TransitConfig, TransitKey, TransitVersion, VerifyItem,
@@ -160,12 +160,7 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
 
 pub(crate) async fn delete(call: &Call<'_>) -> HandlerResult {
     let named = call.named_key().await?;
-    let name = named.name.clone();
-    let deleted = if call.is_upgraded {
-        call.dispatch(&DeleteTransitKey { name }).await
-    } else {
-        call.dispatch(&ScheduleKeyDestruction { name, after: None, force: false }).await
-    };
+    let deleted = call.dispatch(&DeleteTransitKey { name: named.name.clone() }).await;
     deleted.map_err(|error| named.context(KeyOperation::Delete).explain(error))?;
     Ok(Reply::empty())
 }

@@ -5,9 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{
-    DERIVED_SESSION_FORMAT, IssueToken, RedeemLink, Reject, Session, Token, TokenDetails, view,
-};
+use model::{IssueToken, RedeemLink, Session, Token, TokenDetails, view};
 use model_types::{Span, TokenId};
 use pipeline::{
     AuthorizationContext, ChangeResponse, Credential, Error, MintedToken, RequestContext, mint,
@@ -57,10 +55,6 @@ impl AccessService {
         request: &LoginRequest,
         new: (TokenId, [u8; 32]),
     ) -> Result<ChangeResponse<Token>, Error> {
-        let current = self.local.state_format()?;
-        if current < DERIVED_SESSION_FORMAT {
-            return Err(Reject::NeedsFormat { needed: DERIVED_SESSION_FORMAT, current }.into());
-        }
         super::sessions::check_ttl(request)?;
         let ttl = request.ttl.unwrap_or(SESSION_TTL_MAX).min(SESSION_TTL_MAX);
         if request.method == LoginMethod::Link {

@@ -112,7 +112,7 @@ impl AccessService {
     ) -> Result<ChangeResponse<(TokenId, Zeroizing<String>)>, Error> {
         let MintedToken { id, text, digest } = mint(self.local.environment(), "srm", "")?;
         // A dry run stores no request, so it reports the missing permission instead.
-        let can_wait = !request.dry_run && self.local.state_format()? >= model::APPROVAL_FORMAT;
+        let can_wait = !request.dry_run;
         let mut needs_second_admin = false;
         let decide = |authz: &AuthorizationContext<'_>| {
             let machine = find_machine(authz, name)?;

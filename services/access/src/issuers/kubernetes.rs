@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use identity::{CredentialError, Jwt};
-use model::{ISSUER_OPTIONS_FORMAT, Issuer, IssuerConfig, view};
+use model::{Issuer, IssuerConfig, view};
 use model_types::issuer::IssuerKind;
 use outbound::SendError;
 use pipeline::{Credential, Error, RequestContext, digests};
@@ -62,13 +62,6 @@ impl AccessService {
                 Ok(credential) => Ok(Some(credential)),
                 Err(ReviewError::Rejected(_) | ReviewError::NoReviewer) => {
                     Err(Error::Unauthenticated)
-                }
-                // Older nodes cannot relay `IssuerUnavailable`, so return `RateLimited`, which
-                // clients also retry.
-                Err(ReviewError::Unavailable(_))
-                    if self.local.state_format()? < ISSUER_OPTIONS_FORMAT =>
-                {
-                    Err(Error::RateLimited(Error::IssuerUnavailable.to_string().into()))
                 }
                 Err(ReviewError::Unavailable(_)) => Err(Error::IssuerUnavailable),
             };

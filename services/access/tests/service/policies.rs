@@ -7,8 +7,8 @@ use model_types::{Algorithm, Export, Label, Purpose, Span};
 use pipeline::{Error, RequestTarget};
 use serde_json::json;
 use service_fixture::{
-    Caller, Options, Outcome, PLAINTEXT, TestNode, encrypt_item, key_name, name, new_key,
-    plaintext_of, single,
+    Caller, Outcome, PLAINTEXT, TestNode, encrypt_item, key_name, name, new_key, plaintext_of,
+    single,
 };
 
 use crate::issuer::TestIssuer;
@@ -446,16 +446,6 @@ fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
             count
         );
     }
-}
-
-#[test]
-fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
-    let node = TestNode::start_with(Options { format: 4, ..Options::default() });
-    let (root, caller) = setup(&node);
-    let put =
-        |action| root.put_policy(RequestTarget::Namespace, "p", &forbid(&caller.principal, action));
-    put("any_destroy").assert_code("wrong_state");
-    put("schedule_key_destruction").unwrap();
 }
 
 #[test]

@@ -3,14 +3,13 @@
 use crypto::key::PublicKey;
 use model::{AcmeAccount, AcmeBinding, SetAcmeAccount, SetAcmeContact, view};
 use model_types::MachineId;
-use pipeline::{AuthorizationContext, Error, RequestContext, UseAcme};
+use pipeline::{Error, RequestContext, UseAcme};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::jws::{Jws, parse_jwk};
 use super::{AcmeObject, AcmeProblem, parse_payload};
 use crate::CertificateService;
-use crate::service::has_format_7;
 
 const CONTACTS_MAX: usize = 16;
 const CONTACT_BYTES_MAX: usize = 512;
@@ -113,7 +112,6 @@ impl CertificateService {
         self.account_object(binding.id, false)
     }
 
-    /// Before state format 7, `contact` is dropped, so that clients can still register.
     async fn set_acme_account(
         &self,
         request: &mut RequestContext,
@@ -121,11 +119,9 @@ impl CertificateService {
         account: AcmeAccount,
         contact: Option<Vec<String>>,
     ) -> Result<(), Error> {
-        let read = |authz: &AuthorizationContext<'_>| has_format_7(&authz.untracked());
-        let (permit, stores_contact) =
-            self.requests.decide_change::<UseAcme, _>(request, read).await?;
+        let (permit, ()) = self.requests.decide_change::<UseAcme, _>(request, |_| Ok(())).await?;
         let account = SetAcmeAccount { binding, account };
-        match contact.filter(|_| stores_contact) {
+        match contact {
             Some(contact) => self
                 .requests
                 .commit(request, permit, SetAcmeContact { account, contact })

@@ -13,7 +13,7 @@ use super::jws::Jws;
 use super::{AcmeObject, AcmeProblem, decode, parse_payload};
 use crate::issue::{CheckedOrder, certificate_details, chain_pem, check_root, profile_details};
 use crate::names::{Names, check_ttl};
-use crate::service::{has_format_7, load_ca};
+use crate::service::load_ca;
 use crate::signer::{Lifetime, Signer};
 use crate::{CaKeys, CertificateService, ProfilePath};
 
@@ -71,18 +71,8 @@ impl CertificateService {
         let id = TokenId(request.operation.0);
         let read = |authz: &AuthorizationContext<'_>| {
             let (signer, profile) = authorize(&*self.keys, authz, binding)?;
-            let stores_details = has_format_7(&authz.untracked())?;
-            if let Some(start) = details.not_before {
-                if start.plus(BACKDATING_MAX) < signer.now {
-                    return Err(
-                        AcmeProblem::Malformed.error("`notBefore` must be at most an hour ago")
-                    );
-                }
-                if !stores_details && start.0.abs_diff(signer.now.0) > 60_000 {
-                    return Err(AcmeProblem::Malformed.error(
-                        "`notBefore` must be now until the cluster has finished its upgrade",
-                    ));
-                }
+            if details.not_before.is_some_and(|start| start.plus(BACKDATING_MAX) < signer.now) {
+                return Err(AcmeProblem::Malformed.error("`notBefore` must be at most an hour ago"));
             }
             let Lifetime { ttl, .. } = lifetime(&signer, &profile, &details)?;
             let names = check_names(binding, &profile, &requested)
@@ -91,19 +81,15 @@ impl CertificateService {
                     AcmeProblem::RejectedIdentifier.caused_by(&error, error.to_string())
                 })?;
             let ttl = details.not_after.map(|_| ttl);
-            Ok((
-                CreateAcmeOrder { binding: binding.id, id, dns_names: sorted(&names), ttl },
-                stores_details,
-            ))
+            Ok(CreateAcmeOrder { binding: binding.id, id, dns_names: sorted(&names), ttl })
         };
-        let (permit, (order, stores_details)) =
-            self.requests.decide_change::<UseAcme, _>(request, read).await?;
-        if stores_details && details != AcmeOrderDetails::default() {
+        let (permit, order) = self.requests.decide_change::<UseAcme, _>(request, read).await?;
+        if details == AcmeOrderDetails::default() {
+            self.requests.commit(request, permit, order).await?;
+        } else {
             self.requests
                 .commit(request, permit, CreateDetailedAcmeOrder { order, details })
                 .await?;
-        } else {
-            self.requests.commit(request, permit, order).await?;
         }
         self.order_object(binding.id, id)
     }

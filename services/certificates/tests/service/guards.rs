@@ -88,18 +88,6 @@ fn every_signature_is_counted_audited_and_limited() {
 }
 
 #[test]
-fn a_reached_limit_holds_during_an_upgrade() {
-    let node = TestNode::start_with(Options { format: model::FORMAT_6, ..Options::default() });
-    let root = create_ca(&node);
-    let routes = routes(&node, &root);
-    update(&root, limit(1));
-    sign_one(&root).unwrap();
-    for (route, sign) in &routes {
-        assert_eq!(sign(), Err(Error::LimitReached), "{route}");
-    }
-}
-
-#[test]
 fn a_ca_does_not_count_as_unused_while_its_uses_are_not_counted() {
     let node = TestNode::start_with(Options { format: model::FORMAT_6, ..Options::default() });
     let root = create_ca(&node);

@@ -34,8 +34,8 @@ fn sign_intermediate(root: &Caller<'_>) -> Result<IssuedCertificate, Error> {
 }
 
 /// Starts a node on which an admin may give themselves `export_key`.
-fn start(format: u16) -> TestNode {
-    TestNode::start_with(Options { format, minting: Minting::Open, ..Options::default() })
+fn start() -> TestNode {
+    TestNode::start_with(Options { minting: Minting::Open, ..Options::default() })
 }
 
 fn permit_export(root: &Caller<'_>) {
@@ -70,7 +70,7 @@ fn the_profile_chooses_the_groups_and_lists_each_system_name() {
 
 #[test]
 fn an_external_intermediate_is_constrained_and_needs_the_permission_to_export() {
-    let node = start(model::FORMAT);
+    let node = start();
     let root = create_ca(&node);
     assert!(sign_intermediate(&root).unwrap_err().is_denial());
     permit_export(&root);
@@ -90,7 +90,7 @@ fn an_external_intermediate_is_constrained_and_needs_the_permission_to_export() 
 
 #[test]
 fn policies_see_the_version_that_signs_an_external_intermediate() {
-    let node = start(model::FORMAT);
+    let node = start();
     let root = create_ca(&node);
     permit_export(&root);
     for group in ["any_sign", "export_keys"] {
@@ -106,7 +106,7 @@ fn policies_see_the_version_that_signs_an_external_intermediate() {
 
 #[test]
 fn an_external_intermediate_cannot_have_another_spelling_of_its_roots_subject() {
-    let node = start(model::FORMAT);
+    let node = start();
     let root = node.root();
     let subject = "CN=My Root,O=Bank".into();
     let new = CreateCa { name: "a".into(), subject, ..CreateCa::default() };
@@ -126,7 +126,7 @@ fn an_external_intermediate_cannot_have_another_spelling_of_its_roots_subject() 
 #[test]
 fn no_rollover_or_intermediate_gives_a_root_both_kinds() {
     for starts_with_profile in [false, true] {
-        let node = start(model::FORMAT);
+        let node = start();
         let root = create_ca(&node);
         permit_export(&root);
         let parent = Some("a".into());
@@ -153,7 +153,7 @@ fn no_rollover_or_intermediate_gives_a_root_both_kinds() {
 
 #[test]
 fn a_chain_without_its_root_does_not_count_as_another_root() {
-    let node = start(model::FORMAT);
+    let node = start();
     let root = create_ca(&node);
     permit_export(&root);
     for (ca, parent) in [("b", Some("a".to_owned())), ("c", None)] {
@@ -175,7 +175,7 @@ fn a_chain_without_its_root_does_not_count_as_another_root() {
 
 #[test]
 fn storing_the_certificate_of_a_newer_key_is_a_rotation() {
-    let node = start(model::FORMAT);
+    let node = start();
     let root = create_ca(&node);
     permit_export(&root);
     let new = CreateCa {
@@ -205,14 +205,4 @@ fn storing_the_certificate_of_a_newer_key_is_a_rotation() {
         root.send(&requests::SetCaCertificate { ca: name("c"), new }).code()
     };
     assert_eq!([first, second].map(store), ["ok", "forbidden"]);
-}
-
-#[test]
-fn both_kinds_wait_for_the_end_of_an_upgrade() {
-    let node = start(model::FORMAT_6);
-    let root = create_ca(&node);
-    permit_export(&root);
-    for error in [put_people(&root, "a").unwrap_err(), sign_intermediate(&root).unwrap_err()] {
-        assert!(error.to_string().contains("format"), "{error}");
-    }
 }

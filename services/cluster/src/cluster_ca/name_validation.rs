@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, view};
+use model::{BeginCertificateNames, CertificateNames, Member, view};
 use model_types::NodeId;
 use model_types::host::canonical;
 use pipeline::Error;
@@ -53,14 +53,8 @@ impl NameValidator {
         let members = self.handles.local.read(|view| view::present_members(view))?;
         let member = members.iter().find(|member| member.node == node);
         let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
-        let mut names = requested_names(&member.name, &member.api_address, requested);
-        let Some(allowed) = self.load_or_init_allowlist().await? else {
-            let is_named = |other: &Member, name: &str| {
-                other.node != node && other.name.eq_ignore_ascii_case(name)
-            };
-            names.retain(|name| !members.iter().any(|other| is_named(other, name)));
-            return Ok(names);
-        };
+        let names = requested_names(&member.name, &member.api_address, requested);
+        let allowed = self.load_or_init_allowlist().await?;
         let mut granted = Vec::new();
         for name in names {
             if is_allowed(&name, member, &allowed) || self.is_reached_at(&name, member).await? {
@@ -105,19 +99,16 @@ impl NameValidator {
 
     /// Waits until the replicated state contains the allowlist of certificate names.
     pub(crate) async fn wait_for_allowlist(self) {
-        while !matches!(self.load_or_init_allowlist().await, Ok(Some(_))) {
+        while self.load_or_init_allowlist().await.is_err() {
             pipeline::next_poll(CHECK_INTERVAL).await;
         }
     }
 
     /// Returns the list of host names that members' TLS certificates may contain. The leader
-    /// creates the list if it is missing. Returns `None` if the replicated state is older than
-    /// format 4, which introduced the list.
-    pub(crate) async fn load_or_init_allowlist(&self) -> Result<Option<CertificateNames>, Error> {
+    /// creates the list if it is missing.
+    pub(crate) async fn load_or_init_allowlist(&self) -> Result<CertificateNames, Error> {
         let replica = &self.handles.replica;
-        let format = self.handles.local.state_format()?;
-        let stored = replica.read(|view| view::certificate_names(view))?;
-        if stored.is_some() || format < SAFEGUARDS_FORMAT {
+        if let Some(stored) = replica.read(|view| view::certificate_names(view))? {
             return Ok(stored);
         }
         let signed = self.auto_admission.config().map(|it| it.signed_names(&self.roster.pinned()));
@@ -135,6 +126,7 @@ impl NameValidator {
             .system
             .commit(BeginCertificateNames(first), Instant::now() + LEADER_RPC_TIMEOUT)
             .await?;
-        Ok(replica.read(|view| view::certificate_names(view))?)
+        let stored = replica.read(|view| view::certificate_names(view))?;
+        stored.ok_or_else(|| Error::Internal("the allowed certificate names are missing".into()))
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Cluster, EpochState, Exposure, KEK_POLICY_FORMAT, KekEpoch, KekPolicy, Member, MembershipState,
-    Succession, WrapCounts,
+    Cluster, EpochState, Exposure, KekEpoch, KekPolicy, Member, MembershipState, Succession,
+    WrapCounts,
 };
 use model_types::{Epoch, KekId, KitId, NodeId, Span, Time};
 use trust::{KitStatement, MemberStatement};
@@ -132,13 +132,12 @@ impl ObservedState {
     /// trigger the next.
     pub(crate) fn rotation_due(&self) -> Option<RotationReason> {
         let active = self.epoch(self.cluster.active_epoch)?;
-        let has_policy = self.cluster.format >= KEK_POLICY_FORMAT;
         let latest = self.cluster.latest_epoch == active.epoch;
         let is_rewrapping = self.epochs.iter().any(|epoch| {
             let counts = self.version_counts(epoch.epoch);
             epoch.state == EpochState::Draining && counts.all > counts.damaged
         });
-        if !has_policy || !latest || is_rewrapping {
+        if !latest || is_rewrapping {
             return None;
         }
         let KekPolicy { rotation_period, wraps_max, .. } = self.policy;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::{FORMAT_6, Member, MembershipState, RecordStandbyProgress, view};
+use model::{Member, MembershipState, RecordStandbyProgress, view};
 use model_types::{NodeId, Span, Time};
 use pipeline::Error;
 use tokio::time::Instant;
@@ -93,7 +93,7 @@ impl StandbyMonitor {
         let is_due = |(node, time): (&NodeId, &Time)| {
             stored.get(node).is_none_or(|stored| stored.plus(STORE_INTERVAL) <= *time)
         };
-        if current.iter().any(is_due) && self.handles.local.state_format()? >= FORMAT_6 {
+        if current.iter().any(is_due) {
             let deadline = Instant::now() + COMMIT_TIMEOUT;
             self.handles.system.commit(RecordStandbyProgress(current), deadline).await?;
         }

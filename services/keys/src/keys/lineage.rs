@@ -4,9 +4,9 @@
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use model::{LIFECYCLE_FORMAT, LINEAGE_KEY_NAME, Reject, view};
+use model::{LINEAGE_KEY_NAME, Reject, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
-use pipeline::{CreateSystemKey, Error, active_epoch, state_format};
+use pipeline::{CreateSystemKey, Error, active_epoch};
 use tokio::time::Instant;
 use wrapping::{KeyBinding, internal};
 
@@ -50,9 +50,7 @@ impl KeyService {
     /// backup has it and can decrypt single-key backups made later.
     pub(super) async fn ensure_lineage_key(&self, deadline: Instant) -> Result<(), Error> {
         let missing = self.local.read(|view| {
-            let is_supported = state_format(view)? >= LIFECYCLE_FORMAT;
-            let is_missing =
-                is_supported && view::key(view, &Namespace::system(), LINEAGE_KEY_NAME)?.is_none();
+            let is_missing = view::key(view, &Namespace::system(), LINEAGE_KEY_NAME)?.is_none();
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
         let Some(epoch) = missing else { return Ok(()) };
@@ -71,15 +69,8 @@ impl KeyService {
         self.ensure_lineage_key(deadline).await?;
         let key =
             self.local.read(|view| view::key(view, &Namespace::system(), LINEAGE_KEY_NAME))?;
-        let too_old = || {
-            Error::WrongState(
-                format!(
-                    "this request needs state format {LIFECYCLE_FORMAT}: finish upgrading the cluster"
-                )
-                .into(),
-            )
-        };
-        Ok(LineageKey(self.unwrap_system_key(&key.ok_or_else(too_old)?).await?))
+        let key = key.ok_or_else(|| Error::Internal("the lineage key is missing".into()))?;
+        Ok(LineageKey(self.unwrap_system_key(&key).await?))
     }
 
     /// Unwraps one of the cluster's internal keys. Unlike for a user's key, no proof of

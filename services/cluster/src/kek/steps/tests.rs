@@ -165,14 +165,6 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "the KEK is old, but the state format has no KEK policy",
-            |observed| {
-                observed.now = Time(90 * DAY);
-                observed.cluster.format = 2;
-            },
-            &[],
-        ),
-        (
             "the KEK is old, and the next one is being distributed",
             |observed| {
                 observed.now = Time(90 * DAY);

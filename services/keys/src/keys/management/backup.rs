@@ -222,7 +222,6 @@ impl KeyService {
             let change = RestoreDeletedKey { target: at_revision(&key), restore: change };
             self.requests.propose(request, permit, change).await?
         } else if attributes == KeyAttributes::default() {
-            // The older command needs no upgraded cluster.
             self.requests.propose(request, permit, change).await?
         } else {
             self.requests

@@ -61,8 +61,6 @@ impl KeyService {
         };
         let change = |target| {
             let patch = patch.clone();
-            // Without lifecycle options, propose `UpdateKey` instead of the newer `AmendKey`, which
-            // is unavailable until the whole cluster has been upgraded.
             if lifecycle.is_empty() {
                 UpdateKey { target, patch }.into()
             } else {

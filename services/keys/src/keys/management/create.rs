@@ -117,8 +117,6 @@ impl KeyService {
             key.wrapped =
                 self.unwrapper.wrap_public(&epoch, &self.first_binding(id, new), &public).await?;
         }
-        // Without lifecycle options, propose `CreateKey` instead of the newer `CreateKeyWith`,
-        // which is unavailable until the whole cluster has been upgraded.
         let proposed = if new.life.is_empty() {
             self.requests.propose(request, permit, key).await?
         } else {

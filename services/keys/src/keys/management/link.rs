@@ -117,10 +117,6 @@ impl KeyService {
         name: &KeyName,
         source: &LinkSource,
     ) -> Result<PreparedLink, Error> {
-        let current = self.local.state_format()?;
-        if current < model::FORMAT_7 {
-            return Err(Reject::NeedsFormat { needed: model::FORMAT_7, current }.into());
-        }
         let found = Box::pin(self.signing_tokens()?.find_link(request, name, source));
         let FoundLink { key, consent_expires_at } = found.await?;
         let scanned =

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{Key, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, view};
+use model::{Key, KeyState, RotateKey, SetPrimary, StageVersion, view};
 use model_types::{KeyId, Span, Time, Version};
 use pipeline::{Error, ScheduledRotation, active_epoch};
 use tokio::time::Instant;
@@ -56,9 +56,6 @@ impl KeyService {
     async fn stage_upcoming(&self, now: Time) -> Result<(), Error> {
         let local = &self.local;
         let horizon = now.plus(STAGING_LEAD);
-        if local.state_format()? < STAGING_FORMAT {
-            return Ok(());
-        }
         for id in local.read(|view| view::rotations_due(view, horizon, UPCOMING_MAX))? {
             let Some(key) = local.read(|view| view::key_by_id(view, id))? else { continue };
             let is_upcoming = key.rotates_at().is_some_and(|at| at <= horizon);
