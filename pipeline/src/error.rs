@@ -94,7 +94,7 @@ pub enum Error {
     #[error("the request conflicted with a concurrent change")]
     Superseded,
     /// Kubernetes could not be asked to verify the caller's token, so it is unknown whether the
-    /// token is valid. Nodes on releases from before state format 5 cannot decode this error.
+    /// token is valid.
     #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
     IssuerUnavailable,
     /// A cluster setting, an approval rule or a policy on one of its effects forbids the request,
@@ -110,17 +110,16 @@ pub enum Error {
     SelfApproval,
     #[error("the request has expired: make it again")]
     ApprovalExpired,
-    /// The request needs key material that waits for a backup. Only state format 7 has such material.
+    /// The request needs key material that waits for a backup.
     #[error(
         "the key material is not backed up yet, and `backup_before_use` is on: try again, or check \
          the backup with `strongroom status`"
     )]
     NotBackedUp,
-    /// No member could sign with a linked key's token. Only state format 7 has such keys.
+    /// No member could sign with a linked key's token.
     #[error("{0}")]
     SigningTokenUnavailable(String),
-    /// A [`crate::ResolvedKey`] is outdated, and the request had no effect. Released nodes cannot
-    /// decode this error, but they send no such keys.
+    /// A [`crate::ResolvedKey`] is outdated, and the request had no effect.
     #[error("the key was deleted or renamed during the request: try again")]
     OutdatedLookup,
 }

@@ -45,8 +45,8 @@ impl Dispatcher<Services> {
         Ok(ReadResponse { value, index })
     }
 
-    /// Has the leader authenticate and audit the request as an empty lookup of names, which older
-    /// leaders support too. Returns the log index up to which this node has then caught up.
+    /// Has the leader authenticate and audit the request as an empty lookup of names.
+    /// Returns the log index up to which this node has then caught up.
     async fn record_name_lookup(&self, request: &AdmittedRequest) -> Result<u64, GatewayError> {
         let index =
             self.dispatch(request, &ShowPrincipalNames { principals: Vec::new() }).await?.index;
@@ -236,7 +236,7 @@ impl Dispatcher<Services> {
     }
 
     /// Checks whether the cluster is fit for production. The leader authorizes and audits this as a
-    /// request for its status, which every release can do.
+    /// request for its status.
     pub async fn findings(
         &self,
         request: &AdmittedRequest,

@@ -276,7 +276,7 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     }
 }
 
-/// Adds the leader's stages to the current request. A leader of an earlier release sends none.
+/// Adds the leader's stages to the current request.
 fn restore_times(trailer: &mut Decoder<'_>) {
     let Ok(encoded) = trailer.binary() else { return };
     let mut times = StageTimes::default();

@@ -119,8 +119,7 @@ impl ServiceRequest for ShowKey {
 }
 
 /// Changes a key's settings. If `accept_exposure` is set, it instead records that the owner accepts
-/// the risk that a lost HSM can unwrap the key. That is not a separate `Action`, because nodes of
-/// release 0.2.0 could not decode a new variant in the log.
+/// the risk that a lost HSM can unwrap the key.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateKey {
@@ -158,7 +157,7 @@ pub struct RotateKey {
     pub name: KeyName,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stage: bool,
-    /// Whether the next automatic rotation keeps its date. This needs state format 6.
+    /// Whether the next automatic rotation keeps its date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_schedule: bool,
 }

@@ -40,7 +40,7 @@ requests! {
     RenewToken {
         id: TokenId,
         ttl: Option<values::Span>,
-        /// Whether the token may also expire sooner than before. This needs state format 6.
+        /// Whether the token may also expire sooner than before.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         may_shorten: bool,
     } -> ChangeResponse<messages::Token>,

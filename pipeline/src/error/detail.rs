@@ -40,7 +40,7 @@ pub enum ErrorDetail {
 }
 
 impl ErrorDetail {
-    /// Returns the form in which the detail is sent to another node. Release 0.4 expects the type of
+    /// Returns the form in which the detail is sent to another node. Release 0.5 expects the type of
     /// an ACME error as the name of a field.
     #[must_use]
     pub fn for_peer(self) -> Self {

@@ -18,7 +18,7 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = config.heartbeat.max(config.election_min * 19 / 20);
-    // Nodes of release 0.3 shorten the leader's lease by one tick of their election timer. Use the
+    // Nodes of release 0.5 shorten the leader's lease by one tick of their election timer. Use the
     // same lease, because an early election assumes that it ends at the same time on all voters.
     let tick = (heartbeat / 5).min(config.election_max.saturating_sub(config.election_min) / 4);
     openraft::Config {

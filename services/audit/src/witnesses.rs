@@ -55,8 +55,7 @@ impl AuditService {
                 )
             };
             // A key in the C2SP signed-note format starts with a type byte, and witnesses publish
-            // theirs as either "Ed25519" or "cosignature". Always store the second form, because
-            // nodes on release 0.2 cannot parse the first.
+            // theirs as either "Ed25519" or "cosignature". Always store the second form.
             let vkey = cosigner_vkey(vkey.trim());
             let url = url.clone();
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {

@@ -29,8 +29,7 @@ pub struct TombstonePage {
     pub tombstones: Vec<Tombstone>,
     /// The page token for the next page, if there is one.
     pub last: Option<String>,
-    /// Whether each listed key or key version comes with its final lifecycle phase. False if the
-    /// leader runs release 0.2.0, which does not send that information.
+    /// Always true. A follower of release 0.5 would otherwise give the list an older version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_phases: bool,
 }

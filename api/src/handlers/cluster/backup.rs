@@ -55,19 +55,16 @@ pub(crate) async fn tombstones(
     let page = pagination::page(&call)?;
     let response = dispatcher.dispatch(&call.request, &ListTombstones { page }).await?;
     let index = response.index;
-    Reply::from_read(
-        response,
-        |TombstonePage { cluster, lineage, tombstones, last, has_phases }| {
-            Reply::json(&wire::Tombstones {
-                version: has_phases.then_some(wire::Tombstones::VERSION),
-                index,
-                cluster_id: cluster.to_string(),
-                lineage_id: lineage.to_string(),
-                tombstones: tombstones.iter().map(to_response).collect(),
-                next_page_token: pagination::token(last),
-            })
-        },
-    )
+    Reply::from_read(response, |TombstonePage { cluster, lineage, tombstones, last, .. }| {
+        Reply::json(&wire::Tombstones {
+            version: Some(wire::Tombstones::VERSION),
+            index,
+            cluster_id: cluster.to_string(),
+            lineage_id: lineage.to_string(),
+            tombstones: tombstones.iter().map(to_response).collect(),
+            next_page_token: pagination::token(last),
+        })
+    })
 }
 
 fn to_response(tombstone: &Tombstone) -> wire::Tombstone {

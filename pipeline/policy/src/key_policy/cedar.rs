@@ -1,7 +1,7 @@
 //! Translates a key policy to the Cedar policies that are stored with it.
 //!
-//! This release evaluates the document itself. The translation is what nodes of release 0.3
-//! enforce, and what the checks for privilege escalation read. An `Allow` for a principal becomes a
+//! Authorization evaluates the document itself. The translation is what the
+//! checks for privilege escalation read. An `Allow` for a principal becomes a
 //! `permit`, and a `Deny` a `forbid`. Without an `Allow` for the account's root, the key becomes
 //! `policy_only`. If that `Allow` covers only some actions or has conditions, a `forbid` denies the
 //! rest.

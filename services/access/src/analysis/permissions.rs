@@ -53,7 +53,7 @@ impl AccessService {
         self.requests.read::<AuthenticatedOnly, _>(request, read).await
     }
 
-    /// Returns the namespaces and names of principals, in the form that nodes of release 0.3 request.
+    /// Returns the namespaces and names of principals.
     pub async fn principal_names(
         &self,
         request: &mut RequestContext,

@@ -186,29 +186,13 @@ impl DrainCoordinator {
         Ok(is_removed.then(|| blocked_by("it is no longer expected, and is being removed first")))
     }
 
-    /// Decides locally whether this node may stop. Used when there is no leader, or the leader's
-    /// release does not support drain requests.
+    /// Decides locally whether this node may stop, when no leader responds. It may only if all do.
     async fn decide_locally(&self) -> Result<DrainResponse, Error> {
         let mut tracker = self.tracker.lock().await;
         let me = self.handles.local.node_id();
-        let mut voters = self.poll_voters(&mut tracker).await?;
-        // Without a leader to order concurrent drains, the lowest node ID goes first.
-        for voter in voters.voter_sets.iter_mut().flatten() {
-            if voter.intent == DrainPhase::Requested && voter.node < me {
-                voter.intent = DrainPhase::Stopping;
-            }
-        }
-        let has_legacy_leader = self
-            .handles
-            .local
-            .leader()
-            .is_some_and(|leader| voters.legacy_members.contains(&leader));
+        let voters = self.poll_voters(&mut tracker).await?;
         match decide_drain(&voters.voter_sets, &voters.pending_voters, me) {
             DrainDecision::AllStopping => Ok(DrainResponse::Granted { by: me }),
-            DrainDecision::Allowed if has_legacy_leader => Ok(DrainResponse::Granted { by: me }),
-            DrainDecision::Blocked(missing) if has_legacy_leader => {
-                Ok(DrainResponse::Wait(voters.describe(missing)))
-            }
             DrainDecision::Allowed | DrainDecision::Blocked(_) => {
                 Ok(DrainResponse::Wait(blocked_by(
                     self.handles
@@ -233,8 +217,7 @@ impl DrainCoordinator {
         Ok(VoterStatuses::from_survey(&survey, &reported, tracker))
     }
 
-    /// Polls the other members for their drain status. Members on older releases do not support the
-    /// RPC and are omitted.
+    /// Polls the other members for their drain status. Those that do not respond are omitted.
     async fn poll_statuses(&self, rpc: fn() -> PeerRpc) -> BTreeMap<NodeId, DrainStatus> {
         let reported = self.peer_client.broadcast_rpc(rpc, BROADCAST_TIMEOUT).await.into_iter();
         reported

@@ -9,7 +9,7 @@ use std::time::Duration;
 use model_types::NodeId;
 use pipeline::Error;
 use tokio::time::Instant;
-use transport::{Bytes, CallError, PeerRejection, Peers};
+use transport::{Bytes, CallError, Peers};
 
 use self::reachability::Reachability;
 use crate::handles::Handles;
@@ -18,7 +18,7 @@ use crate::membership::roster::Roster;
 use crate::peer::client::PeerClient;
 use crate::peer::locations::{ProbeResult, classify_announcement};
 use crate::protocol::{
-    AddressAnnouncement, AddressCheck, JoinRequest, JoinResponse, MemberRequest, PeerRpc, ProcessId,
+    AddressAnnouncement, AddressCheck, JoinRequest, JoinResponse, PeerRpc, ProcessId,
 };
 use crate::status::condition::{NodeCondition, WarningKind};
 
@@ -63,20 +63,8 @@ impl AddressDiscovery {
             process: self.process,
             peer_address,
         };
-        let response = self
-            .peer_client
-            .rpc_with_timeout(node, &PeerRpc::Locate(announcement), ANNOUNCE_TIMEOUT)
-            .await;
-        let located = match response {
-            Ok(located) => located,
-            // Releases before state format 4 do not support this RPC and accept any address
-            // unverified.
-            Err(CallError::Rejected(PeerRejection::Invalid(_))) => {
-                self.peer_client.call(node, &MemberRequest::Clock, PROBE_TIMEOUT).await?;
-                AddressCheck::Reached
-            }
-            Err(error) => return Err(error),
-        };
+        let locate = PeerRpc::Locate(announcement);
+        let located = self.peer_client.rpc_with_timeout(node, &locate, ANNOUNCE_TIMEOUT).await?;
         self.record_result(node, located);
         // If all members have moved, only this node may know where they are. Another member that
         // became the leader could otherwise never reach the rest.
@@ -173,7 +161,6 @@ impl AddressDiscovery {
         let request = Bytes::from(trust::encode(&JoinRequest::Process));
         match server.call(request, deadline).await.map(|response| trust::decode(&response)) {
             Ok(Ok(JoinResponse::Process(Some(process)))) => ProbeResult::Process(process),
-            Err(CallError::Rejected(PeerRejection::Invalid(_))) => ProbeResult::Legacy,
             // The probed node returned no process ID. It is shutting down, or has stopped
             // participating because another process has the same node identity.
             Ok(_) | Err(_) => ProbeResult::Unreachable,

@@ -34,8 +34,6 @@ struct VerifiedAddress {
 pub(crate) enum ProbeResult {
     Unreachable,
     Process(ProcessId),
-    /// The member responded, but its release is too old to report a process ID.
-    Legacy,
 }
 
 /// Decides whether a member that announces a new address has really moved, is unreachable there, or
@@ -48,7 +46,6 @@ pub(crate) fn classify_announcement(
 ) -> AddressCheck {
     let is_another = match (at_known, announced) {
         (ProbeResult::Unreachable, _) | (_, None) => false,
-        (ProbeResult::Legacy, Some(_)) => true,
         (ProbeResult::Process(known), Some(announced)) => known != announced,
     };
     match at_announced {
@@ -57,7 +54,7 @@ pub(crate) fn classify_announcement(
             AddressCheck::NotReached
         }
         ProbeResult::Unreachable => AddressCheck::NotReached,
-        ProbeResult::Process(_) | ProbeResult::Legacy => AddressCheck::Reached,
+        ProbeResult::Process(_) => AddressCheck::Reached,
     }
 }
 
@@ -106,7 +103,7 @@ impl DiscoveredAddresses {
 
 #[cfg(test)]
 mod tests {
-    use super::ProbeResult::{Legacy, Process, Unreachable};
+    use super::ProbeResult::{Process, Unreachable};
     use super::*;
 
     #[test]
@@ -120,7 +117,6 @@ mod tests {
             ("mistyped address", Some(it), Process(it), Unreachable, AddressCheck::NotReached),
             ("reachable clone", Some(it), Process(another), Process(it), AddressCheck::Duplicate),
             ("unreachable clone", Some(it), Process(another), Unreachable, AddressCheck::Duplicate),
-            ("clone of a legacy node", Some(it), Legacy, Process(it), AddressCheck::Duplicate),
             (
                 "another process at the new address",
                 Some(it),
@@ -128,8 +124,8 @@ mod tests {
                 Process(another),
                 AddressCheck::NotReached,
             ),
-            ("legacy node moved", None, Unreachable, Legacy, AddressCheck::Reached),
-            ("legacy node unreachable", None, Legacy, Unreachable, AddressCheck::NotReached),
+            ("checked by the leader", None, Unreachable, Process(it), AddressCheck::Reached),
+            ("not found by the leader", None, Process(it), Unreachable, AddressCheck::NotReached),
         ] {
             assert_eq!(classify_announcement(announced, at_known, at_announced), located, "{case}");
         }

@@ -15,31 +15,30 @@ pub(crate) enum JoinRequest {
     /// Requests the server's signed member record. The joining node verifies it before it sends its
     /// token.
     Identify,
+    /// Always refused. It keeps its place, because variants are encoded by position.
     Ask(Box<JoinDetails>),
     /// Signed member records, sent by a member that the server does not know yet.
     Introduce(Vec<Member>),
-    /// Requests the cluster's state format. Releases before state format 2 reject this request.
+    /// Requests the cluster's state format.
     Format,
-    /// Asks to join a cluster that uses state format 3 or later. The cluster first responds with a
-    /// challenge that tests whether the node's HSM can import a KEK.
+    /// Asks to join. The cluster first responds with a challenge
+    /// that tests whether the node's HSM can import a KEK.
     Apply(Box<ApplyRequest>),
     Prove(Box<ChallengeResponse>),
     /// Completes a join without manual approval. The joining node signs its own admission, with a
     /// key from its join token that operators authorized in advance.
     Vouch(Box<GrantSignature>),
-    /// Requests the history of operator key changes. Used in state format 3 and later.
+    /// Requests the history of operator key changes.
     Operators,
     /// Operator key changes that the server may have missed. Sent before `Introduce`, so that the
     /// server can verify the member records.
     OperatorChanges(Vec<OperatorsLink>),
     /// Asks whether the receiver belongs, or ever belonged, to a cluster. Used for automatic
-    /// bootstrap. Releases before state format 4 reject this request.
+    /// bootstrap.
     Greet(Box<Greeting>),
     /// Exchanges the fallback public keys with which two members authenticate during an HSM outage.
-    /// Releases before state format 4 reject this request.
     Delegate(Option<Box<SignedDelegation>>),
-    /// Requests the receiver's random process ID. Releases before state format 4 reject this
-    /// request.
+    /// Requests the receiver's random process ID.
     Process,
 }
 

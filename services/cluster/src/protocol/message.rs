@@ -36,8 +36,7 @@ pub(crate) enum MemberRequest {
         spki: Vec<u8>,
         request: Vec<u8>,
     },
-    /// Requests the newest state format that the receiver supports. Releases before state format 2
-    /// reject this request.
+    /// Requests the newest state format that the receiver supports.
     Format,
     /// Requests a read index from the leader: a log index that covers all acknowledged writes.
     Barrier,

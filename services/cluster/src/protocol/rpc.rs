@@ -1,7 +1,5 @@
-//! The RPCs between members that were added with state format 4. Each has its own response type.
-//!
-//! They use a separate prefix byte on the forward channel, so older releases reject them cleanly
-//! and [`MemberRequest`](super::MemberRequest) stays unchanged.
+//! The RPCs between members that each have their own response type. New RPCs belong here, and not
+//! in [`MemberRequest`](super::MemberRequest).
 
 use model_types::{Epoch, KekId, NodeId, Revision, TokenId};
 use pipeline::Error;
@@ -26,19 +24,17 @@ pub(crate) enum PeerRpc {
     Condition(ConditionRpc),
     /// Announces the sender's address and asks the receiver to verify it.
     Locate(AddressAnnouncement),
-    /// Asks the leader to record one of the sender's backups. Used from state format 6 on.
+    /// Asks the leader to record one of the sender's backups.
     RecordBackup(Box<model::BackupRecord>),
-    /// Requests the receiver's [`NodeFacts`]. Release 0.3 rejects this request.
+    /// Requests the receiver's [`NodeFacts`].
     Facts,
-    /// Asks the leader to record that the sender has purged its files. Used from state format 6 on.
+    /// Asks the leader to record that the sender has purged its files.
     RecordPurge {
         through: Revision,
         has_old_data: bool,
     },
-    /// Passes on a third member's announcement, which the receiver verifies itself. Release 0.3
-    /// rejects this request.
+    /// Passes on a third member's announcement, which the receiver verifies itself.
     Relay(AddressAnnouncement),
-    /// Release 0.4 rejects these requests.
     Chain(ChainRpc),
     /// Asks whether the receiver's token agrees with each rewrap. The response may cover only the
     /// first keys. Release 0.5 rejects this request and the following ones.
@@ -103,11 +99,9 @@ pub(crate) enum ScalingRpc {
 pub(crate) enum ConditionRpc {
     /// Requests the receiver's active warnings.
     Warnings,
-    /// Asks whether the receiver is a ready voter with its TLS certificate installed. Version 0.2.0
-    /// rejects this request.
+    /// Asks whether the receiver is a ready voter with its TLS certificate installed.
     Settled,
-    /// Asks whether the receiver is fit to lead and in contact with a quorum. Used from state
-    /// format 6 on.
+    /// Asks whether the receiver is fit to lead and in contact with a quorum.
     CanLead,
 }
 

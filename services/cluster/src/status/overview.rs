@@ -91,7 +91,7 @@ pub struct ClusterStatus {
     /// accepted the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<(Namespace, String)>,
-    /// The last log index in the responding node's newest snapshot. Release 0.3 does not send it.
+    /// The last log index in the responding node's newest snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_index: Option<u64>,
     /// Set while the responding node builds a snapshot.

@@ -156,7 +156,7 @@ impl StatusPoller {
             .collect()
     }
 
-    /// Returns each member's active warnings. Members on older releases are omitted.
+    /// Returns each member's active warnings. Members that do not respond are omitted.
     pub(crate) async fn warnings(&self) -> BTreeMap<NodeId, Vec<String>> {
         let request = || PeerRpc::Condition(ConditionRpc::Warnings);
         let others = self.peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
@@ -166,7 +166,7 @@ impl StatusPoller {
             .collect()
     }
 
-    /// Returns how each member recovered its state at its last startup. Members on older releases
+    /// Returns how each member recovered its state at its last startup. Members that do not respond
     /// are omitted.
     pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
         let mut results =
@@ -181,7 +181,7 @@ impl StatusPoller {
         results
     }
 
-    /// Returns the index up to which each member has purged its Raft log. Members on older releases
+    /// Returns the index up to which each member has purged its Raft log. Members that do not respond
     /// are omitted.
     pub(crate) async fn log_start_indexes(&self) -> BTreeMap<NodeId, u64> {
         let mut results =

@@ -1,6 +1,6 @@
 //! Decides whether a voter can stop without costing the cluster its quorum.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use model_types::{MemberRole, NodeId};
 
@@ -14,8 +14,6 @@ pub(crate) struct VoterStatuses {
     pub(crate) voter_sets: Vec<Vec<VoterStatus>>,
     /// Learners that are waiting to be promoted to voters.
     pub(crate) pending_voters: Vec<NodeId>,
-    /// Reachable members whose release does not support the drain RPCs.
-    pub(crate) legacy_members: BTreeSet<NodeId>,
     pub(crate) runs: BTreeMap<NodeId, u64>,
     names: BTreeMap<NodeId, String>,
 }
@@ -60,7 +58,7 @@ impl VoterStatuses {
             let intent = match reported.get(&node) {
                 _ if tracker.is_granted(node) => DrainPhase::Stopping,
                 Some(reported) => reported.intent,
-                // Older releases report `Draining` only when they are already shutting down.
+                // The member reported its status but not its intent, so assume the worst.
                 None if phase == Some(Phase::Draining) => DrainPhase::Stopping,
                 None => DrainPhase::Idle,
             };
@@ -77,11 +75,9 @@ impl VoterStatuses {
         let voter_sets = voter_sets.collect();
         let responding = || survey.nodes.iter().filter(|view| view.status.is_some());
         let pending_voters = |view: &&NodeView| view.role != MemberRole::Learner && !view.votes;
-        let is_legacy = |view: &&NodeView| !reported.contains_key(&view.node);
         Self {
             voter_sets,
             pending_voters: responding().filter(pending_voters).map(|view| view.node).collect(),
-            legacy_members: responding().filter(is_legacy).map(|view| view.node).collect(),
             runs: reported.iter().map(|(node, reported)| (*node, reported.run)).collect(),
             names: survey.nodes.iter().map(|view| (view.node, view.name.clone())).collect(),
         }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AdmitGranted, ApplyToJoin, ENROLMENT_FORMAT, Join, JoinApplication, JoinStatus, KekEpoch,
-    Member, MembershipState, Reject, RequestJoin, view,
+    AdmitGranted, ApplyToJoin, Join, JoinApplication, JoinStatus, KekEpoch, Member,
+    MembershipState, Reject, view,
 };
 use model_types::{MemberRole, NodeId, NodeName};
 use pipeline::{Error, SystemChange};
@@ -39,9 +39,6 @@ pub(crate) struct AdmissionHandler {
 }
 
 enum AdmissionRequest {
-    /// A join request in the older protocol (before state format 3), in which the node does not
-    /// have to prove that its HSM can import a KEK.
-    Legacy(JoinDetails),
     New(ApplyRequest),
     Proved(ChallengeResponse),
     Vouched(GrantSignature),
@@ -50,7 +47,6 @@ enum AdmissionRequest {
 impl AdmissionRequest {
     fn details(&self) -> &JoinDetails {
         match self {
-            Self::Legacy(details) => details,
             Self::New(apply) => &apply.ask,
             Self::Proved(proof) => &proof.apply.ask,
             Self::Vouched(vouched) => &vouched.apply.ask,
@@ -59,7 +55,6 @@ impl AdmissionRequest {
 
     fn replaces(&self) -> bool {
         match self {
-            Self::Legacy(_) => false,
             Self::New(apply) => apply.replace,
             Self::Proved(proof) => proof.apply.replace,
             Self::Vouched(vouched) => vouched.apply.replace,
@@ -69,7 +64,6 @@ impl AdmissionRequest {
 
 /// The parts of the replicated state that are relevant to a join request.
 struct AdmissionState {
-    format: u16,
     /// The most recent join request with the same node keys and join token.
     join: Option<Join>,
     /// Whether the join token exists and its secret matches.
@@ -86,11 +80,11 @@ struct AdmissionState {
 impl AdmissionHandler {
     pub(crate) async fn handle(&self, spki: &[u8], request: JoinRequest) -> JoinResponse {
         let attempt = match request {
-            JoinRequest::Ask(details) => AdmissionRequest::Legacy(*details),
             JoinRequest::Apply(apply) => AdmissionRequest::New(*apply),
             JoinRequest::Prove(proof) => AdmissionRequest::Proved(*proof),
             JoinRequest::Vouch(vouched) => AdmissionRequest::Vouched(*vouched),
             JoinRequest::Identify
+            | JoinRequest::Ask(_)
             | JoinRequest::Introduce(_)
             | JoinRequest::Format
             | JoinRequest::Operators
@@ -165,9 +159,6 @@ impl AdmissionHandler {
             };
             return Err(Error::Invalid(reason.into()));
         }
-        if state.format < ENROLMENT_FORMAT {
-            return self.handle_legacy(&parsed_token, digest, details, lost, deadline).await;
-        }
         if !state.is_token_usable {
             return Err(Error::Forbidden);
         }
@@ -204,11 +195,6 @@ impl AdmissionHandler {
             identity: &details.identity,
         };
         let AdmissionRequest::Proved(ChallengeResponse { challenge, sealed, .. }) = attempt else {
-            if matches!(attempt, AdmissionRequest::Legacy(_)) {
-                let reason =
-                    "the node must answer the HSM challenge that format 3 requires: upgrade it";
-                return Err(Error::Invalid(reason.into()));
-            }
             return Ok(Some(self.challenges.issue(&joiner).await?));
         };
         if !self.challenges.verify(*challenge, &joiner, sealed.clone()).await? {
@@ -227,7 +213,6 @@ impl AdmissionHandler {
         details: &JoinDetails,
     ) -> Result<AdmissionState, Error> {
         self.handles.local.read(|view| {
-            let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let removed: Vec<NodeId> = view::members(view)?
                 .into_iter()
                 .filter(|member| member.standing == MembershipState::Removed)
@@ -247,7 +232,6 @@ impl AdmissionHandler {
             let now = view::now(view)?;
             let members = view::present_members(view)?;
             Ok(AdmissionState {
-                format: cluster.format,
                 join: view::joins(view)?.into_iter().rfind(is_same_request),
                 is_token_usable: token.as_ref().is_some_and(|token| {
                     token.allows_request(&details.name, details.zone.as_deref(), now)
@@ -260,36 +244,6 @@ impl AdmissionHandler {
                 grant: view::grant(view, parsed_token.id)?,
             })
         })
-    }
-
-    /// Handles a join request in the older protocol (before state format 3), which does not test
-    /// whether the node's HSM can import a KEK.
-    async fn handle_legacy(
-        &self,
-        parsed_token: &ParsedJoinToken,
-        digest: [u8; 32],
-        details: &JoinDetails,
-        lost: Option<NodeId>,
-        deadline: Instant,
-    ) -> Result<JoinResponse, Error> {
-        if let Some(node) = lost {
-            let node = self.handles.local.node_label(node);
-            return Ok(JoinResponse::Refused(format!(
-                "{node} ran before and lost its data directory: remove it, and join anew \
-                 with another join token"
-            )));
-        }
-        let change = RequestJoin {
-            token: parsed_token.id,
-            digest,
-            name: details.name.clone(),
-            enrolment: details.enrolment.clone(),
-            identity: details.identity.clone(),
-            api_address: details.api_address.clone(),
-            peer_address: details.peer_address.clone(),
-            zone: details.zone.clone(),
-        };
-        self.record_request(change, None, deadline).await
     }
 
     /// Commits the join request and returns its resulting status.

@@ -64,14 +64,16 @@ impl JoinHandler {
             JoinRequest::Greet(greeting) => {
                 handle_greeting(&self.auto_admission, &spki, &greeting)?
             }
-            decoded @ (JoinRequest::Ask(_)
-            | JoinRequest::Apply(_)
-            | JoinRequest::Prove(_)
-            | JoinRequest::Vouch(_)) => match self.peer_client.leader() {
-                Ok(LeaderLocation::Local) => self.admissions.handle(&spki, decoded).await,
-                Ok(LeaderLocation::Remote(leader)) => self.relay(leader, &spki, request).await,
-                Err(error) => JoinResponse::Unavailable(error.to_string()),
-            },
+            JoinRequest::Ask(_) => {
+                JoinResponse::Refused("the node must run a newer release".into())
+            }
+            decoded @ (JoinRequest::Apply(_) | JoinRequest::Prove(_) | JoinRequest::Vouch(_)) => {
+                match self.peer_client.leader() {
+                    Ok(LeaderLocation::Local) => self.admissions.handle(&spki, decoded).await,
+                    Ok(LeaderLocation::Remote(leader)) => self.relay(leader, &spki, request).await,
+                    Err(error) => JoinResponse::Unavailable(error.to_string()),
+                }
+            }
         };
         Ok(trust::encode(&response))
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use crypto::sign::GRANTED_MEMBER;
 use hsm::{HsmError, NodeKeys, Slot};
-use model::{ENROLMENT_FORMAT, FORMAT_OLDEST, Member};
+use model::Member;
 use model_types::{ClusterId, NodeId};
 use thiserror::Error;
 use tokio::time::Instant;
-use transport::{Bytes, CallError, JoinConnection, PeerRejection, Peers};
+use transport::{Bytes, CallError, JoinConnection, Peers};
 use trust::{MemberStatement, TrustRoot, fingerprint};
 use zeroize::Zeroizing;
 
@@ -180,27 +180,21 @@ impl JoinClient<'_> {
         let JoinResponse::Identity { operators, member } = identity_response else {
             return Err(AttemptError::Unexpected);
         };
-        let current = self.format(&server, deadline).await?;
+        let format = send_request(&server, &JoinRequest::Format, deadline).await?;
+        let JoinResponse::Format { current } = format else {
+            return Err(AttemptError::Unexpected);
+        };
         if let Err(newer) = model::check_format_supported(current, self.me.format_max) {
             return Ok(AttemptOutcome::Rejected(newer.to_string()));
         }
-        let links = if current < ENROLMENT_FORMAT {
-            Vec::new()
-        } else {
-            let changes = send_request(&server, &JoinRequest::Operators, deadline).await?;
-            let JoinResponse::Operators { links } = changes else {
-                return Err(AttemptError::Unexpected);
-            };
-            links
+        let changes = send_request(&server, &JoinRequest::Operators, deadline).await?;
+        let JoinResponse::Operators { links } = changes else {
+            return Err(AttemptError::Unexpected);
         };
         let pinned = self.parsed_token.resolve_operators(&operators, &links)?;
         ParsedJoinToken::verify_server(&pinned, &member, &server.server_spki)?;
         // The server is now authenticated, so it is safe to send the join token.
-        let request = if current < ENROLMENT_FORMAT {
-            JoinRequest::Ask(Box::new(self.details()))
-        } else {
-            JoinRequest::Apply(Box::new(self.application()))
-        };
+        let request = JoinRequest::Apply(Box::new(self.application()));
         let mut response = send_request(&server, &request, deadline).await?;
         if let JoinResponse::Challenge(challenge) = response {
             let sealed = challenge::respond(self.slot, &challenge, &self.identity()).await?;
@@ -265,26 +259,6 @@ impl JoinClient<'_> {
             name: &self.me.name,
             enrolment: &self.keys.enrolment_spki,
             identity: &self.keys.identity_spki,
-        }
-    }
-
-    /// Queries the cluster's state format. A server that does not recognize the query supports only
-    /// the oldest format.
-    async fn format(
-        &self,
-        server: &JoinConnection,
-        deadline: Instant,
-    ) -> Result<u16, AttemptError> {
-        match send_request(server, &JoinRequest::Format, deadline).await {
-            Err(AttemptError::Call(CallError::Rejected(PeerRejection::Invalid(_)))) => {
-                Ok(FORMAT_OLDEST)
-            }
-            response => {
-                let JoinResponse::Format { current } = response? else {
-                    return Err(AttemptError::Unexpected);
-                };
-                Ok(current)
-            }
         }
     }
 
