@@ -132,7 +132,7 @@ fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
 }
 
 fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
-    let mut all = level.split(',').map(with_current_crate_name).collect::<Vec<_>>().join(",");
+    let mut all = level.split(',').map(str::trim).collect::<Vec<_>>().join(",");
     // openraft logs every missed heartbeat, and cryptoki logs an error for each unknown mechanism.
     // Both are silenced unless the filter names them.
     for (module, quiet) in [("openraft", "error"), ("cryptoki", "off")] {
@@ -141,26 +141,6 @@ fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
         }
     }
     EnvFilter::try_new(all).map_err(|_| LoggingError::Level)
-}
-
-/// Replaces a crate name from releases 0.1 and 0.2 in a log filter directive with the current name,
-/// so that old filters keep working: `edge=debug` becomes `gateway=debug`.
-fn with_current_crate_name(directive: &str) -> String {
-    let directive = directive.trim();
-    let (name, rest) =
-        directive.split_at(directive.find([':', '=', '[']).unwrap_or(directive.len()));
-    let name = match name {
-        "access" => "access_service",
-        "cluster" => "cluster_service",
-        "custody" => "key_service",
-        "decision" => "pipeline",
-        "edge" => "gateway",
-        "ledger" => "audit_service",
-        "lobby" => "connection_limiter",
-        "peers" => "transport",
-        other => other,
-    };
-    format!("{name}{rest}")
 }
 
 /// The reason why the log file cannot be written, if there is one.
@@ -297,13 +277,6 @@ mod tests {
         let mut full = LogFile::at(Path::new("/dev/full")).unwrap();
         assert!(full.write_all(b"x").is_err());
         assert!(full.open().write_error.as_ref().unwrap().starts_with("/dev/full: No space left"));
-    }
-
-    #[test]
-    fn filters_with_released_crate_names_still_apply() {
-        let filter = filter("warn,custody=debug,peers::pool=trace").unwrap().to_string();
-        assert!(filter.contains("key_service=debug"), "{filter}");
-        assert!(filter.contains("transport::pool=trace"), "{filter}");
     }
 
     #[test]
