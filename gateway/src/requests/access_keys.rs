@@ -1,48 +1,26 @@
 //! Requests that manage the access keys of AWS clients.
 
 use access_service::{CreatedAccessKey, ListPage, XksOptions};
-use model_types::{AccessKeyKind, Action};
-use pipeline::{ChangeResponse, Error, Page, RequestAttributes, RequestContext, RequestTarget};
-use serde::{Deserialize, Serialize};
+use model_types::AccessKeyKind;
+use pipeline::{ChangeResponse, Page, RequestTarget};
 
+use super::attributes::grant_attributes;
 use super::declare::requests;
-use super::execute::ServiceRequest;
-use crate::services::Services;
-
-/// Creates an access key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateAccessKey {
-    pub new: values::CreateAccessKey,
-    /// Set for an access key of the External Key Store API.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub xks: Option<XksOptions>,
-}
-
-impl ServiceRequest for CreateAccessKey {
-    const ACTION: Action = Action::CreateAccessKey;
-    type Response = ChangeResponse<CreatedAccessKey>;
-
-    fn attributes(&self) -> RequestAttributes {
-        super::attributes::grant_attributes(
-            RequestTarget::Namespace,
-            self.new.roles.as_deref().unwrap_or_default(),
-        )
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let kind = if self.xks.is_some() { AccessKeyKind::Xks } else { AccessKeyKind::Kms };
-        let generate = |id, epoch| services.keys.generate_access_key_secret(id, kind, epoch);
-        services.access.create_access_key(context, (&self.new, self.xks.as_ref()), generate).await
-    }
-}
 
 requests! {
     |request, services, context|
+
+    /// Creates an access key.
+    CreateAccessKey {
+        new: values::CreateAccessKey,
+        /// Set for an access key of the External Key Store API.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        xks: Option<XksOptions>,
+    } -> ChangeResponse<CreatedAccessKey>,
+        on grant_attributes(RequestTarget::Namespace,
+            request.new.roles.as_deref().unwrap_or_default()),
+        services.access.create_access_key(context, (&request.new, request.xks.as_ref()),
+            |id, epoch| services.keys.generate_access_key_secret(id, request.kind(), epoch));
 
     /// Creates temporary credentials that act as the caller's login session.
     CreateSessionAccessKey {
@@ -64,4 +42,10 @@ requests! {
         id: String,
     } -> ChangeResponse<()>,
         on RequestTarget::Namespace, services.access.revoke_access_key(context, &request.id);
+}
+
+impl CreateAccessKey {
+    fn kind(&self) -> AccessKeyKind {
+        if self.xks.is_some() { AccessKeyKind::Xks } else { AccessKeyKind::Kms }
+    }
 }

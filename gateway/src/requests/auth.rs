@@ -48,6 +48,15 @@ requests! {
     /// Lists the revocations of access that a restore must repeat.
     ListAccessTombstones { page: Page } -> ReadResponse<messages::AccessTombstones>,
         on RequestTarget::Cluster, services.access.access_tombstones(context, &request.page);
+
+    /// Creates a sign-in link for the console. The response has its expiry and its code.
+    CreateSignInLink {} -> ChangeResponse<(Option<model_types::Time>, SecretOutput)>,
+        on RequestTarget::Cluster,
+        async {
+            let created = services.access.create_link(context).await?;
+            let link = created.map(|(link, code)| (link.expires_at, code));
+            sealing::seal_credential(link, None, context)
+        };
 }
 
 /// Exchanges a JWT, machine secret or client certificate for a session token.
@@ -80,24 +89,5 @@ impl ServiceRequest for Login {
             self.recipient.as_ref(),
             context,
         )
-    }
-}
-
-/// Creates a sign-in link for the console. The response has its expiry and its code.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateSignInLink {}
-
-impl ServiceRequest for CreateSignInLink {
-    const ACTION: Action = Action::CreateSignInLink;
-    type Response = ChangeResponse<(Option<model_types::Time>, SecretOutput)>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let link = services.access.create_link(context).await?;
-        sealing::seal_credential(link.map(|(link, code)| (link.expires_at, code)), None, context)
     }
 }

@@ -1,9 +1,17 @@
-//! The `requests!` macro, which declares the requests that make one call to a service.
+//! The `requests!` macro, which declares requests as the rows of a table.
 
 /// Defines a struct for each request, named like its action, and implements `ServiceRequest` for it.
 ///
 /// After the fields and the response, a row gives the request's attributes or just its target, and
-/// the call that serves it. Implement the trait by hand for a request that needs more.
+/// the future that serves it: one call, or a short `async` block. Implement the trait by hand for a
+/// request that needs more.
+///
+/// A table without the `|request, services, context|` header declares operations that
+/// `KeyService::perform` executes. Their first field is the key's `name`, and a row gives the rest:
+///
+/// - `Wrap { item: WrapItem };` performs one operation whose result has no secret.
+/// - `Agree { item: AgreeItem, recipient };` can seal the result's secret to a `recipient`.
+/// - `Sign { items: SignItem };` performs a batch whose results have no secrets.
 macro_rules! requests {
     (|$request:ident, $services:ident, $context:ident| $(
         $(#[$meta:meta])*
@@ -38,5 +46,42 @@ macro_rules! requests {
             }
         }
     )+};
+    ($($(#[$meta:meta])* $name:ident $fields:tt;)+) => {
+        $(requests!(@operation $(#[$meta])* $name $fields);)+
+    };
+    (@operation $(#[$meta:meta])* $name:ident { item: $item:ty }) => {
+        requests! {
+            |request, services, context|
+            $(#[$meta])*
+            $name { name: model_types::KeyName, item: $item } -> super::sealing::OperationResult,
+                on &request.name,
+                super::sealing::perform_one(&services.keys, context, &request.name, &request.item,
+                    None);
+        }
+    };
+    (@operation $(#[$meta:meta])* $name:ident { item: $item:ty, recipient }) => {
+        requests! {
+            |request, services, context|
+            $(#[$meta])*
+            $name {
+                name: model_types::KeyName,
+                item: $item,
+                recipient: Option<super::sealing::Recipient>,
+            } -> super::sealing::OperationResult,
+                on super::sealing::for_recipient(&request.name, request.recipient.as_ref()),
+                super::sealing::perform_one(&services.keys, context, &request.name, &request.item,
+                    request.recipient.as_ref());
+        }
+    };
+    (@operation $(#[$meta:meta])* $name:ident { items: $item:ty }) => {
+        requests! {
+            |request, services, context|
+            $(#[$meta])*
+            $name { name: model_types::KeyName, items: Vec<$item> } -> super::sealing::BatchResults,
+                on &request.name,
+                super::sealing::perform_batch(&services.keys, context, &request.name,
+                    super::sealing::as_operation_items(&request.items));
+        }
+    };
 }
 pub(super) use requests;

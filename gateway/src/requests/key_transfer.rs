@@ -1,66 +1,18 @@
 //! Requests that wrap, import, export, back up and restore key material.
 
 use key_service::{ExportItem, ImportItem, ImportParameters, KeyDetails, UnwrapItem, WrapItem};
-use model_types::{Action, KeyName, Scheme};
-use pipeline::{
-    ChangeResponse, Error, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{KeyName, Scheme};
+use pipeline::{ChangeResponse, ReadResponse, RequestAttributes, RequestTarget};
 
 use super::declare::requests;
-use super::execute::ServiceRequest;
-use super::sealing::{self, OperationResult, Recipient, for_recipient, perform_one, to_result};
-use crate::services::Services;
+use super::sealing::{self, OperationResult, Recipient, to_result};
 
-/// Unwraps key material with the named key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Unwrap {
-    pub name: KeyName,
-    pub item: UnwrapItem,
-    pub recipient: Option<Recipient>,
-}
+requests! {
+    /// Unwraps key material with the named key.
+    Unwrap { item: UnwrapItem, recipient };
 
-impl ServiceRequest for Unwrap {
-    const ACTION: Action = Action::Unwrap;
-    type Response = OperationResult;
-
-    fn attributes(&self) -> RequestAttributes {
-        for_recipient(&self.name, self.recipient.as_ref())
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        perform_one(&services.keys, context, &self.name, &self.item, self.recipient.as_ref()).await
-    }
-}
-
-/// Wraps the caller's key material with the named key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Wrap {
-    pub name: KeyName,
-    pub item: WrapItem,
-}
-
-impl ServiceRequest for Wrap {
-    const ACTION: Action = Action::Wrap;
-    type Response = OperationResult;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        perform_one(&services.keys, context, &self.name, &self.item, None).await
-    }
+    /// Wraps the caller's key material with the named key.
+    Wrap { item: WrapItem };
 }
 
 requests! {
@@ -94,66 +46,32 @@ requests! {
     /// Reads the public key to which key backups for this cluster are encrypted.
     ShowBackupRecipient {} -> ReadResponse<Vec<u8>>,
         on RequestTarget::Cluster, services.keys.backup_recipient(context);
-}
 
-/// Exports key material in one of three forms: wrapped by the key named in `under`, encrypted to
-/// the public key in `recipient`, or in plaintext.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ExportKey {
-    pub name: KeyName,
-    pub item: ExportItem,
-    pub recipient: Option<Recipient>,
-    pub under: Option<(KeyName, Option<Scheme>)>,
-}
+    /// Exports key material in one of three forms: wrapped by the key named in `under`, encrypted to
+    /// the public key in `recipient`, or in plaintext.
+    ExportKey {
+        name: KeyName,
+        item: ExportItem,
+        recipient: Option<Recipient>,
+        under: Option<(KeyName, Option<Scheme>)>,
+    } -> OperationResult,
+        on RequestAttributes::from(&request.name)
+            .sealed(request.recipient.is_some() || request.under.is_some()),
+        async {
+            let recipient = request.recipient.as_ref();
+            sealing::check_recipient(&services.keys, recipient)?;
+            let exported = services.keys.export(context, &request.name, &request.item,
+                request.under.as_ref(), recipient.is_some()).await?;
+            to_result(exported, recipient, context)
+        };
 
-impl ServiceRequest for ExportKey {
-    const ACTION: Action = Action::ExportKey;
-    type Response = OperationResult;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name).sealed(self.recipient.is_some() || self.under.is_some())
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let exported = services
-            .keys
-            .export(context, &self.name, &self.item, self.under.as_ref(), self.recipient.is_some())
-            .await?;
-        to_result(exported, self.recipient.as_ref(), context)
-    }
-}
-
-/// Creates an encrypted backup of one key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct BackUpKey {
-    pub name: KeyName,
-    pub recipient: Option<Recipient>,
-}
-
-impl ServiceRequest for BackUpKey {
-    const ACTION: Action = Action::BackUpKey;
-    type Response = Vec<u8>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name).sealed(true)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        services
-            .keys
-            .back_up(context, &self.name, self.recipient.as_ref().map(|it| &it.public[..]))
-            .await
-    }
+    /// Creates an encrypted backup of one key.
+    BackUpKey { name: KeyName, recipient: Option<Recipient> } -> Vec<u8>,
+        on RequestAttributes::from(&request.name).sealed(true),
+        async {
+            let recipient = request.recipient.as_ref();
+            sealing::check_recipient(&services.keys, recipient)?;
+            let public_key = recipient.map(|recipient| &recipient.public[..]);
+            services.keys.back_up(context, &request.name, public_key).await
+        };
 }

@@ -3,17 +3,12 @@
 use access_service::ListPage;
 use key_service::{CompromiseReport, KeyDetails, KeyFilter, NewKey, NewLinkedKey};
 use model::{KeyPatch, LifecyclePatch, LifecycleStep};
-use model_types::{Action, KeyName, Span, Version};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{KeyName, Span, Version};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 use signing_tokens::LinkSource;
 
 use super::attributes::creation_attributes;
 use super::declare::requests;
-use super::execute::ServiceRequest;
-use crate::services::Services;
 
 requests! {
     |request, services, context|
@@ -91,103 +86,54 @@ requests! {
         on &request.name,
         services.keys.schedule_key_destruction(context, &request.name, request.after,
             request.force);
-}
 
-/// Reads the metadata of a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowKey {
-    pub name: KeyName,
-}
+    /// Reads the metadata of a key.
+    ShowKey { name: KeyName } -> ReadResponse<KeyDetails>,
+        on &request.name,
+        services.keys.show_key(context, &request.name,
+            |key| async move { services.cluster.overview.residual_copies(&key).await });
 
-impl ServiceRequest for ShowKey {
-    const ACTION: Action = Action::ShowKey;
-    type Response = ReadResponse<KeyDetails>;
+    /// Changes a key's settings. If `accept_exposure` is set, it instead records that the owner accepts
+    /// the risk that a lost HSM can unwrap the key.
+    UpdateKey {
+        name: KeyName,
+        patch: KeyPatch,
+        life: LifecyclePatch,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        accept_exposure: Option<String>,
+    } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        async {
+            let keys = &services.keys;
+            match &request.accept_exposure {
+                Some(reason) => keys.accept_exposure(context, &request.name, reason).await,
+                None => keys.update_key(context, &request.name, &request.patch, request.life).await,
+            }
+        };
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let remains = |key| async move { services.cluster.overview.residual_copies(&key).await };
-        services.keys.show_key(context, &self.name, remains).await
-    }
-}
-
-/// Changes a key's settings. If `accept_exposure` is set, it instead records that the owner accepts
-/// the risk that a lost HSM can unwrap the key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct UpdateKey {
-    pub name: KeyName,
-    pub patch: KeyPatch,
-    pub life: LifecyclePatch,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub accept_exposure: Option<String>,
-}
-
-impl ServiceRequest for UpdateKey {
-    const ACTION: Action = Action::UpdateKey;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        match &self.accept_exposure {
-            Some(reason) => services.keys.accept_exposure(context, &self.name, reason).await,
-            None => services.keys.update_key(context, &self.name, &self.patch, self.life).await,
-        }
-    }
-}
-
-/// Adds a key version. It becomes the primary version unless `stage` is set.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RotateKey {
-    pub name: KeyName,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stage: bool,
-    /// Whether the next automatic rotation keeps its date.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_schedule: bool,
+    /// Adds a key version. It becomes the primary version unless `stage` is set.
+    RotateKey {
+        name: KeyName,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        stage: bool,
+        /// Whether the next automatic rotation keeps its date.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_schedule: bool,
+    } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        async {
+            if request.stage {
+                services.keys.stage_version(context, &request.name).await
+            } else if request.keeps_schedule {
+                services.keys.rotate_on_demand(context, &request.name).await
+            } else {
+                services.keys.rotate_key(context, &request.name).await
+            }
+        };
 }
 
 impl RotateKey {
     pub fn new(name: KeyName) -> Self {
         Self { name, stage: false, keeps_schedule: false }
-    }
-}
-
-impl ServiceRequest for RotateKey {
-    const ACTION: Action = Action::RotateKey;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let keys = &services.keys;
-        if self.stage {
-            keys.stage_version(context, &self.name).await
-        } else if self.keeps_schedule {
-            keys.rotate_on_demand(context, &self.name).await
-        } else {
-            keys.rotate_key(context, &self.name).await
-        }
     }
 }

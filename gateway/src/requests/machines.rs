@@ -1,16 +1,11 @@
 //! Requests that manage machine identities and their secrets.
 
 use access_service::{ListPage, messages};
-use model_types::{Action, Name, TokenId};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{Name, TokenId};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 
 use super::declare::requests;
-use super::execute::ServiceRequest;
 use super::sealing::{self, Recipient, SecretOutput};
-use crate::services::Services;
 
 requests! {
     |request, services, context|
@@ -39,32 +34,18 @@ requests! {
     RevokeMachineSecret { name: Name, id: TokenId } -> ChangeResponse<()>,
         on RequestTarget::Namespace,
         services.access.revoke_secret(context, &request.name, request.id);
-}
 
-/// Creates a login secret for a machine identity.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateMachineSecret {
-    pub name: Name,
-    pub new: messages::CreateMachineSecret,
-    pub recipient: Option<Recipient>,
-}
-
-impl ServiceRequest for CreateMachineSecret {
-    const ACTION: Action = Action::CreateMachineSecret;
-    type Response = ChangeResponse<(TokenId, SecretOutput)>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let created = services.access.create_secret(context, &self.name, &self.new).await?;
-        sealing::seal_credential(created, self.recipient.as_ref(), context)
-    }
+    /// Creates a login secret for a machine identity.
+    CreateMachineSecret {
+        name: Name,
+        new: messages::CreateMachineSecret,
+        recipient: Option<Recipient>,
+    } -> ChangeResponse<(TokenId, SecretOutput)>,
+        on RequestTarget::Namespace,
+        async {
+            let recipient = request.recipient.as_ref();
+            sealing::check_recipient(&services.keys, recipient)?;
+            let created = services.access.create_secret(context, &request.name, &request.new);
+            sealing::seal_credential(created.await?, recipient, context)
+        };
 }

@@ -3,39 +3,26 @@
 use access_service::ListPage;
 use cluster_service::{ClusterStatus, ExposedVersion, NewJoinToken};
 use model::{Enrolment, Join, JoinToken, Member, SetRole};
-use model_types::{Action, MemberRole, NodeId, TokenId};
-use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext, RequestTarget};
-use serde::{Deserialize, Serialize};
+use model_types::{MemberRole, NodeId, TokenId};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 use zeroize::Zeroizing;
 
 use super::declare::requests;
-use super::execute::ServiceRequest;
-use crate::services::Services;
-
-/// Reads the status of the cluster and its nodes.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowCluster {}
-
-impl ServiceRequest for ShowCluster {
-    const ACTION: Action = Action::ShowCluster;
-    type Response = ReadResponse<ClusterStatus>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let ReadResponse { mut value, index } = services.cluster.overview.show(context).await?;
-        for warning in services.access.key_policy_warnings().await? {
-            value.warnings.entry(services.local.node_id()).or_default().push(warning);
-        }
-        Ok(ReadResponse { value: ClusterStatus { audit: services.audit.copies(), ..value }, index })
-    }
-}
 
 requests! {
     |request, services, context|
+
+    /// Reads the status of the cluster and its nodes.
+    ShowCluster {} -> ReadResponse<ClusterStatus>,
+        on RequestTarget::Cluster,
+        async {
+            let mut status = services.cluster.overview.show(context).await?;
+            for warning in services.access.key_policy_warnings().await? {
+                status.value.warnings.entry(services.local.node_id()).or_default().push(warning);
+            }
+            status.value.audit = services.audit.copies();
+            Ok(status)
+        };
 
     /// Creates a token with which new nodes can ask to join the cluster.
     CreateJoinToken { new: NewJoinToken } -> ChangeResponse<(JoinToken, Zeroizing<String>)>,
@@ -83,82 +70,40 @@ requests! {
     /// Transfers leadership to `to`, or to the most suitable voter.
     TransferLeader { to: Option<NodeId> } -> ReadResponse<NodeId>,
         on RequestTarget::Cluster, services.cluster.leadership.transfer(context, request.to);
-}
 
-/// Stores the operators' advance approval of the nodes that join with a token.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct GrantJoins {
-    pub token: TokenId,
-    pub statement: Vec<u8>,
-    /// The operators' signatures over `statement`, 64 bytes each, concatenated.
-    pub signatures: Vec<u8>,
-}
+    /// Stores the operators' advance approval of the nodes that join with a token.
+    GrantJoins {
+        token: TokenId,
+        statement: Vec<u8>,
+        /// The operators' signatures over `statement`, 64 bytes each, concatenated.
+        signatures: Vec<u8>,
+    } -> ChangeResponse<()>,
+        on RequestTarget::Cluster,
+        services.cluster.join_tokens.grant(context, request.token, request.statement.clone(),
+            &request.signatures);
 
-impl ServiceRequest for GrantJoins {
-    const ACTION: Action = Action::GrantJoins;
-    type Response = ChangeResponse<()>;
+    /// Approves a node's join request with a statement that the operators signed.
+    ApproveJoin {
+        node: NodeId,
+        statement: Vec<u8>,
+        /// The operators' signatures over `statement`, 64 bytes each, concatenated.
+        signatures: Vec<u8>,
+    } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster,
+        services.cluster.approvals.approve(context, request.node, request.statement.clone(),
+            &request.signatures);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let tokens = &services.cluster.join_tokens;
-        tokens.grant(context, self.token, self.statement.clone(), &self.signatures).await
-    }
-}
-
-/// Approves a node's join request with a statement that the operators signed.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ApproveJoin {
-    pub node: NodeId,
-    pub statement: Vec<u8>,
-    /// The operators' signatures over `statement`, 64 bytes each, concatenated.
-    pub signatures: Vec<u8>,
-}
-
-impl ServiceRequest for ApproveJoin {
-    const ACTION: Action = Action::ApproveJoin;
-    type Response = ChangeResponse<Member>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let approvals = &services.cluster.approvals;
-        approvals.approve(context, self.node, self.statement.clone(), &self.signatures).await
-    }
-}
-
-/// Removes a node. `lost` means that an attacker may have the node's HSM.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RemoveNode {
-    pub node: NodeId,
-    pub force: bool,
-    pub lost: bool,
-}
-
-impl ServiceRequest for RemoveNode {
-    const ACTION: Action = Action::RemoveNode;
-    type Response = ChangeResponse<Member>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let members = &services.cluster.members;
-        if !self.force {
-            services.audit.check_removable(context, self.node).await?;
-        }
-        if self.lost {
-            members.evict_lost(context, self.node, self.force).await
-        } else {
-            members.remove(context, self.node, self.force).await
-        }
-    }
+    /// Removes a node. `lost` means that an attacker may have the node's HSM.
+    RemoveNode { node: NodeId, force: bool, lost: bool } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster,
+        async {
+            if !request.force {
+                services.audit.check_removable(context, request.node).await?;
+            }
+            if request.lost {
+                services.cluster.members.evict_lost(context, request.node, request.force).await
+            } else {
+                services.cluster.members.remove(context, request.node, request.force).await
+            }
+        };
 }

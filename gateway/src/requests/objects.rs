@@ -6,16 +6,11 @@ use key_service::{
     MaterialSource, ObjectTemplate,
 };
 use model::{Attribute, LifecycleStep};
-use model_types::{Action, Export, KeyId, KeyName};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{Export, KeyId, KeyName};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestAttributes, RequestTarget};
 
 use super::declare::requests;
-use super::execute::ServiceRequest;
 use super::sealing::SecretOutput;
-use crate::services::Services;
 
 requests! {
     |request, services, context|
@@ -61,64 +56,28 @@ requests! {
         on &request.name,
         services.keys.revoke_object(context, &request.name, &request.report.step(),
             &request.reason);
-}
 
-/// Creates a KMIP object or, with `public`, a key pair. The response has their ids.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateObject {
-    pub object: ObjectTemplate,
-    pub public: Option<ObjectTemplate>,
-    pub material: MaterialSource,
-}
+    /// Creates a KMIP object or, with `public`, a key pair. The response has their ids.
+    CreateObject {
+        object: ObjectTemplate,
+        public: Option<ObjectTemplate>,
+        material: MaterialSource,
+    } -> ChangeResponse<(KeyId, Option<KeyId>)>,
+        on RequestAttributes {
+            making: Some(
+                (request.object.algorithm, request.object.purpose, request.object.export())),
+            ..RequestTarget::Namespace.into()
+        },
+        services.keys.create_object(context, (&request.object, request.public.as_ref()),
+            &request.material);
 
-impl ServiceRequest for CreateObject {
-    const ACTION: Action = Action::CreateObject;
-    type Response = ChangeResponse<(KeyId, Option<KeyId>)>;
-
-    fn attributes(&self) -> RequestAttributes {
-        let making = Some((self.object.algorithm, self.object.purpose, self.object.export()));
-        RequestAttributes { making, ..RequestTarget::Namespace.into() }
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .create_object(context, (&self.object, self.public.as_ref()), &self.material)
-            .await
-    }
-}
-
-/// Derives the material for a new KMIP object. The protocol must pass it to [`CreateObject`] with
-/// the same `export` setting, and never to its client.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeriveObject {
-    pub name: KeyName,
-    pub derivation: Derivation,
-}
-
-impl ServiceRequest for DeriveObject {
-    const ACTION: Action = Action::DeriveObject;
-    type Response = SecretOutput;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name).sealed(self.derivation.export != Export::Plaintext)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .derive_object(context, &self.name, &self.derivation)
-            .await
-            .map(SecretOutput::Plain)
-    }
+    /// Derives the material for a new KMIP object. The protocol must pass it to [`CreateObject`] with
+    /// the same `export` setting, and never to its client.
+    DeriveObject { name: KeyName, derivation: Derivation } -> SecretOutput,
+        on RequestAttributes::from(&request.name)
+            .sealed(request.derivation.export != Export::Plaintext),
+        async {
+            let material = services.keys.derive_object(context, &request.name, &request.derivation);
+            material.await.map(SecretOutput::Plain)
+        };
 }

@@ -3,14 +3,10 @@
 use crypto::SecretBytes;
 use crypto::raw_aes::Cipher;
 use key_service::{RawCiphertext, RawDecryptItem};
-use model_types::{Action, KeyName, KeyUse, Version};
-use pipeline::{Error, RequestAttributes, RequestContext};
-use serde::{Deserialize, Serialize};
+use model_types::{KeyName, KeyUse, Version};
 
 use super::declare::requests;
-use super::execute::ServiceRequest;
 use super::sealing::{OperationResult, to_result};
-use crate::services::Services;
 
 requests! {
     |request, services, context|
@@ -27,58 +23,22 @@ requests! {
         on &request.name,
         services.keys.raw_encrypt(context, &request.name, &request.plaintext,
             request.cipher.clone(), request.version);
-}
 
-/// Decrypts a raw ciphertext.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RawDecrypt {
-    pub name: KeyName,
-    pub item: RawDecryptItem,
-}
+    /// Decrypts a raw ciphertext.
+    RawDecrypt { name: KeyName, item: RawDecryptItem } -> OperationResult,
+        on &request.name,
+        async {
+            let output = services.keys.raw_decrypt(context, &request.name, &request.item,
+                KeyUse::RawDecrypt).await?;
+            to_result(output, None, context)
+        };
 
-impl ServiceRequest for RawDecrypt {
-    const ACTION: Action = Action::RawDecrypt;
-    type Response = OperationResult;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let done =
-            services.keys.raw_decrypt(context, &self.name, &self.item, KeyUse::RawDecrypt).await?;
-        to_result(done, None, context)
-    }
-}
-
-/// Unwraps the material of an object that a KMIP client registers.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct UnwrapObject {
-    pub name: KeyName,
-    pub item: RawDecryptItem,
-}
-
-impl ServiceRequest for UnwrapObject {
-    const ACTION: Action = Action::UnwrapObject;
-    type Response = OperationResult;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        let done =
-            services.keys.raw_decrypt(context, &self.name, &self.item, KeyUse::RawUnwrap).await?;
-        to_result(done, None, context)
-    }
+    /// Unwraps the material of an object that a KMIP client registers.
+    UnwrapObject { name: KeyName, item: RawDecryptItem } -> OperationResult,
+        on &request.name,
+        async {
+            let output = services.keys.raw_decrypt(context, &request.name, &request.item,
+                KeyUse::RawUnwrap).await?;
+            to_result(output, None, context)
+        };
 }
