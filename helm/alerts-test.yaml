@@ -8,8 +8,8 @@ tests:
     input_series:
       - {series: 'up{job="kms",instance="n1"}', values: "1+0x60"}
       - {series: 'strongroom_build_info{job="kms",instance="n1"}', values: "1+0x60"}
-      - {series: 'strongroom_raft_leader{job="kms",instance="n1"}', values: "1+0x60"}
-      - {series: 'strongroom_raft_leader{job="kms",instance="n2"}', values: "0+0x60"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n1"}', values: "1+0x60"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n2"}', values: "1+0x60"}
       - {series: 'strongroom_raft_term{job="kms",instance="n1"}', values: "7+0x30 8+0x30"}
       - {series: 'strongroom_caretaker{job="kms",instance="n1"}', values: "0+0x60"}
       - {series: 'strongroom_survives_nodes{job="kms",instance="n1"}', values: "1+0x30 0+0x2 1+0x28"}
@@ -28,7 +28,7 @@ tests:
       - {series: 'strongroom_wal_sync_seconds_bucket{job="kms",instance="n1",le="+Inf"}', values: "0+1000x60"}
       - {series: 'strongroom_snapshot_damaged_total{job="kms",instance="n1"}', values: "0+0x60"}
       - {series: 'strongroom_scrub_finished_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x60"}
-      - {series: 'strongroom_backup_last_verified_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x60"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x60"}
       - {series: 'strongroom_backup_interval_seconds{job="kms",instance="n1"}', values: "21600+0x60"}
       - {series: 'strongroom_certificate_expiry_timestamp_seconds{job="kms",instance="n1"}', values: "864000+0x60"}
       - {series: 'strongroom_exposed_versions{job="kms",instance="n1"}', values: "0+0x60"}
@@ -48,9 +48,9 @@ tests:
   - name: nobody leads, in one cluster of two
     interval: 1m
     input_series:
-      - {series: 'strongroom_raft_leader{job="kms",instance="n1"}', values: "1+0x9 0+0x9"}
-      - {series: 'strongroom_raft_leader{job="kms",instance="n2"}', values: "0+0x18"}
-      - {series: 'strongroom_raft_leader{job="other",instance="m1"}', values: "1+0x18"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n1"}', values: "1+0x9 0+0x9"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n2"}', values: "0+0x18"}
+      - {series: 'strongroom_raft_leader_contact{job="other",instance="m1"}', values: "1+0x18"}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 12m
@@ -62,7 +62,7 @@ tests:
     input_series:
       - {series: 'up{job="kms",instance="n1"}', values: "1+0x9 0+0x50"}
       - {series: 'strongroom_build_info{job="kms",instance="n1"}', values: "1+0x9"}
-      - {series: 'strongroom_raft_leader{job="kms",instance="n1"}', values: "1+0x9"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n1"}', values: "1+0x9"}
       - {series: 'up{job="shop",instance="s1"}', values: "0+0x60"}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
@@ -156,7 +156,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'strongroom_build_info{job="kms",instance="n1"}', values: "1+0x40"}
-      - {series: 'strongroom_raft_leader{job="kms",instance="n1"}', values: "1+0x40"}
+      - {series: 'strongroom_raft_leader_contact{job="kms",instance="n1"}', values: "1+0x40"}
       - {series: 'strongroom_raft_term{job="kms",instance="n1"}', values: "3+1x40"}
       - {series: 'strongroom_hsm_sessions_refused_total{job="kms",instance="n1"}', values: "0+1x40"}
       - {series: 'strongroom_storage_state{job="kms",instance="n1",state="ok"}', values: "0+0x40"}
@@ -210,8 +210,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'strongroom_scrub_finished_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x3000"}
-      - {series: 'strongroom_backup_last_verified_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x3000"}
-      - {series: 'strongroom_backup_last_verified_timestamp_seconds{job="kms",instance="n2"}', values: "3600+0x3000"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="kms",instance="n1"}', values: "0+0x3000"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="kms",instance="n2"}', values: "3600+0x3000"}
       - {series: 'strongroom_backup_interval_seconds{job="kms",instance="n1"}', values: "21600+0x3000"}
       - {series: 'strongroom_certificate_expiry_timestamp_seconds{job="kms",instance="n1"}', values: "691200+0x3000"}
     promql_expr_test:
@@ -261,15 +261,15 @@ tests:
     input_series:
       - {series: 'up{job="gone",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'strongroom_build_info{job="gone",instance="n1"}', values: "1+0x9 stale"}
-      - {series: 'strongroom_raft_leader{job="gone",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader_contact{job="gone",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'up{job="crashing",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'strongroom_build_info{job="crashing",instance="n1"}', values: "1+0x9 stale"}
-      - {series: 'strongroom_raft_leader{job="crashing",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader_contact{job="crashing",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'up{job="replaced",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'strongroom_build_info{job="replaced",instance="n1"}', values: "1+0x9 stale"}
-      - {series: 'strongroom_raft_leader{job="replaced",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader_contact{job="replaced",instance="n1"}', values: "1+0x9 stale"}
       - {series: 'up{job="crashing",instance="n2"}', values: "_x10 0+0x50"}
-      - {series: 'strongroom_raft_leader{job="replaced",instance="n2"}', values: "_x10 1+0x50"}
+      - {series: 'strongroom_raft_leader_contact{job="replaced",instance="n2"}', values: "_x10 1+0x50"}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
       - expr: ALERTS{alertstate="firing"}

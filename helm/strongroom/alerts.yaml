@@ -7,11 +7,11 @@ groups:
     rules:
       # A cluster whose nodes are all down exports no metrics, and its scrape targets may be gone. The rule
       # therefore also looks for jobs that had metrics during the last day. The leader may be at a site that
-      # this Prometheus does not scrape, so contact with it counts. Nodes before 0.4 do not report contact.
+      # this Prometheus does not scrape, so contact with it counts.
       - alert: StrongroomNoLeader
         expr: |
           (
-            max by (namespace, job) (strongroom_raft_leader_contact or strongroom_raft_leader)
+            max by (namespace, job) (strongroom_raft_leader_contact)
             or 0 * max by (namespace, job) (max_over_time(strongroom_build_info[1d]))
           ) == 0
         for: 1m
@@ -214,11 +214,10 @@ groups:
           description: A scan should finish every `storage.scrub_interval`, which is one day by default.
           manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
-      # Another site may have made the newest backup. Nodes before 0.4 report only their own backups.
+      # Another site may have made the newest backup.
       - alert: StrongroomBackupOverdue
         expr: |
-          time() - max by (namespace, job) (
-            strongroom_backup_newest_timestamp_seconds or strongroom_backup_last_verified_timestamp_seconds)
+          time() - max by (namespace, job) (strongroom_backup_newest_timestamp_seconds)
           > 2 * max by (namespace, job) (strongroom_backup_interval_seconds)
         for: 15m
         labels: {severity: critical}
