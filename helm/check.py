@@ -27,8 +27,8 @@ from installations import (
     ARBITER,
     AWS_SEAL,
     AZURE_SEAL,
+    CUSTOMIZED,
     EKS,
-    FIRST_CHARTS,
     FIRST_SITE,
     GCP_PROVIDER,
     GCP_SEAL,
@@ -41,10 +41,7 @@ from installations import (
 )
 from render import CHART, Object, Release, render
 
-# As it was released; what its pods and volumes rest on is compared with it.
-FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom-0.1.0.tgz"
-
-
+OLDEST_VALUES = CHART.parent / "oldest-values.yaml"
 CONFIGURATION = CHART.parent.parent / "docs" / "reference" / "configuration.md"
 # The pages that say how to build the chart's default image.
 INSTALL_PAGES = [CHART / "README.md", *(CHART.parent.parent / "docs" / "operating").glob("deploy*.md")]
@@ -198,30 +195,32 @@ def bootstrap(release: Release) -> Any:
 
 
 def of_upgrades() -> Iterator[str]:
-    """What was installed with the first chart goes on with this one."""
-    repository = first_chart_repository()
-    image = {"image": {"repository": repository, "tag": "0.1.0"}}
-    for name, values in FIRST_CHARTS.items():
-        before = render(values, chart=FIRST_CHART).objects
-        there = with_ready(before, values.get("replicas", 3))
-        now, notes = render(values, there=there)
-        yield from (f"chart 0.1, {name}: the notes: {error}" for error in of_notes(notes))
-        if immutable(before) != immutable(now):
-            yield f"chart 0.1, {name}: Kubernetes refuses the upgrade\n{immutable(before)}\n{immutable(now)}"
-        if configuration(before) != configuration(now):
-            yield f"chart 0.1, {name}: its pods find another configuration"
-        if immutable(render_with_values_of_before(values, there)) != immutable(before):
-            yield f"chart 0.1, {name}: --reuse-values gives another StatefulSet"
+    """An upgrade changes no immutable field, also with reused values. A release of chart 0.1 is refused."""
+    renamed = {"fullnameOverride": "kms", "nameOverride": "Vault.2"}
+    for values, expected in (
+        ({}, installed_fields("demo-strongroom", "strongroom", "10Gi")),
+        (renamed, installed_fields("kms", "Vault.2", "10Gi")),
+        (CUSTOMIZED, installed_fields("demo-strongroom", "strongroom", "50Gi", storageClassName="fast")),
+    ):
+        there = render(values).objects
+        for release in (render(values, there=there), render_with_oldest_values(values, there)):
+            yield from (f"upgrade with {values}: the notes: {error}" for error in of_notes(release.notes))
+            if immutable(release.objects) != expected:
+                yield f"Kubernetes refuses the upgrade from {expected} to {immutable(release.objects)}"
+    for version, is_refused in (("0.1.0", True), ("0.2.0", False), ("0.5.0", False), ("0.10.0", False)):
+        running = stateful_set(render({}).objects)
+        running["metadata"]["labels"]["helm.sh/chart"] = f"strongroom-{version}"
+        error = refusal({"upgrade": {"anyway": True}}, [running])
+        if ("to chart 0.5.0 first" not in error) if is_refused else error:
+            yield f"the upgrade from chart {version} gives {error!r}"
 
-        down = with_ready(before, values.get("replicas", 3) - 1)
-        if values.get("replicas") != 1 and "pods of" not in refusal(values, down):
-            yield f"chart 0.1, {name}: an upgrade takes the quorum"
-        if refusal(values | {"upgrade": {"anyway": True}}, down):
-            yield f"chart 0.1, {name}: a person can not upgrade with a node down"
-        if refusal(values, with_ready(before, 0)) or refusal(values, with_ready(now, 1)):
-            yield f"chart 0.1, {name}: an upgrade is refused that takes nothing"
-        if f"run {repository}:0.1.0 already" not in refusal(values | image, there):
-            yield f"chart 0.1, {name}: the program of before is given a configuration that it refuses"
+
+def installed_fields(name: str, application: str, size: str, **claim: str) -> list[Any]:
+    """The `immutable` fields as every released chart has written them."""
+    labels = {"app.kubernetes.io/name": application, "app.kubernetes.io/instance": "demo"}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **claim}
+    claims = [{"metadata": {"name": "data", "labels": labels}, "spec": spec}]
+    return [name, f"{name}-nodes", "Parallel", {"matchLabels": labels}, claims]
 
 
 def of_site_upgrades() -> Iterator[str]:
@@ -239,7 +238,7 @@ def of_site_upgrades() -> Iterator[str]:
         error = refusal(after, there)
         if reason not in error or (error and not reason):
             yield f"upgrade, {name}: expected {reason!r}, got {error!r}"
-        if not error and immutable(render_with_values_of_before(after, there)) != immutable(there):
+        if not error and immutable(render_with_oldest_values(after, there).objects) != immutable(there):
             yield f"upgrade, {name}: --reuse-values gives another StatefulSet"
     larger = {"replicas": 3, "external": {"hosts": [*FIRST_SITE["external"]["hosts"], "east-2.example"]}}
     if any(pods(render(site)) != pods(render(site | larger)) for site in (FIRST_SITE, JOINING_SITE)):
@@ -275,7 +274,7 @@ def of_seal_upgrades() -> Iterator[str]:
         ("adding it to one node", {"replicas": 1}, 1, vault, "at least three"),
         ("adding it with a pod down", {}, 2, vault, "must be ready"),
         ("adding it in maintenance", {"maintenance": True}, 3, vault, "out of maintenance"),
-        ("adding it to an earlier release", {"image": {"tag": "0.4.0"}}, 3, vault, "image first"),
+        ("adding it to an earlier release", {"image": {"tag": "0.5.0"}}, 3, vault, "image first"),
         ("forgetting the seal", vault, 3, {}, "must stay set"),
         ("removing the seal", vault | {"drain": {"force": True}}, 3, {}, ""),
         ("another key", vault, 3, other_key, ""),
@@ -291,15 +290,10 @@ def of_seal_upgrades() -> Iterator[str]:
             yield f"upgrade, {name}: expected {reason!r}, got {error!r}"
     if pods(render(vault)) != pods(render(other_key)) or pods(render(prepared)) != pods(render(switched)):
         yield "a changed seal restarts the pods"
-    yield from (f"a seal with --reuse-values: {law}" for law in laws.broken(render_with_values_of_before(vault, []), 3))
+    reused = render_with_oldest_values(vault, []).objects
+    yield from (f"a seal with --reuse-values: {law}" for law in laws.broken(reused, 3))
     if pods(render(vault | {"maintenance": True}))["spec"]["volumes"] != pods(render(vault))["spec"]["volumes"]:
         yield "a restore cannot use the seal"
-
-
-def first_chart_repository() -> str:
-    """The default `image.repository` of the released charts."""
-    with helm.Chart.load(FIRST_CHART) as first:
-        return str(first.values["image"]["repository"])
 
 
 def server_container(release: Release) -> Object:
@@ -327,28 +321,20 @@ def of_default_image() -> Iterator[str]:
 
 
 def of_image_upgrades() -> Iterator[str]:
-    """A release with the earlier default repository can keep it or leave it, and the notes report a change."""
-    earlier = {"image": {"repository": first_chart_repository()}}
-    pushed = {"image": {"repository": "registry.example/strongroom"}}
-    for chart, before in (("0.1", render({}, chart=FIRST_CHART)), ("0.2", render(earlier))):
-        there, old = with_ready(before.objects, 3), server_container(before)["image"]
-        for values in ({}, earlier, pushed):
-            try:
-                after = render(values, there=there)
-            except helm.HelmError as error:
-                yield f"chart {chart}: the upgrade from {old} with {values} is rejected: {error}"
-                continue
-            new = server_container(after)["image"]
-            if (f"The image changes from {old} to {new}." in after.notes) != (old != new):
-                yield f"chart {chart}: the notes are wrong about the upgrade from {old} to {new}"
+    """The notes of an upgrade report a change of the image, and only a change."""
+    before = render({})
+    old = server_container(before)["image"]
+    for values in ({}, {"image": {"repository": "registry.example/strongroom"}}):
+        after = render(values, there=before.objects)
+        new = server_container(after)["image"]
+        if (f"The image changes from {old} to {new}." in after.notes) != (old != new):
+            yield f"the notes are wrong about the upgrade from {old} to {new}"
 
 
-def render_with_values_of_before(values: Values, there: list[Object]) -> list[Object]:
+def render_with_oldest_values(values: Values, there: list[Object]) -> Release:
     """`helm upgrade --reuse-values`: the defaults of this chart are not seen."""
-    with helm.Chart.load(FIRST_CHART) as first:
-        defaults = first.values
-    with changed_chart("values.yaml", yaml.safe_dump(defaults)) as chart:
-        return render(values, there=there, chart=pathlib.Path(chart)).objects
+    with changed_chart("values.yaml", OLDEST_VALUES.read_text()) as chart:
+        return render(values, there=there, chart=pathlib.Path(chart))
 
 
 def changed_chart(file: str, text: str) -> tempfile.TemporaryDirectory[str]:
@@ -380,18 +366,14 @@ def of_restarts() -> Iterator[str]:
 
 
 def of_access() -> Iterator[str]:
-    """An image from before access control gets none of its keys, until a value asks for one."""
-    usual = render({}).objects
-    newer = ("access.", "api.trusted_proxies", "api.proxy_protocol", "bootstrap.minting")
-    newer += ("outbound.", "audit.client_", "aws.", "kmip.", "vault.", "console.", "traces.", "log.slow_")
-    yield from (f"{key} is written by default" for key in laws.keys(usual) if key.startswith(newer))
+    """The values for access control have their effect, and no other."""
     if "access.failures_max" not in laws.keys(render({"access": {"failures_max": 0}}).objects):
         yield "the limit of failed authentications can not be turned off"
     if pods(render({})) != pods(render({"bootstrap": {"minting": "open"}})):
         yield "`minting` restarts nodes that have founded their cluster"
     for review, is_bound in (({}, False), ({"enabled": True}, True), ({"enabled": True, "bind": False}, False)):
         values = {"access": {"tokenReview": review}}
-        for objects in (render(values).objects, render_with_values_of_before(values, [])):
+        for objects in (render(values).objects, render_with_oldest_values(values, []).objects):
             if any(one["kind"] == "ClusterRoleBinding" for one in objects) != is_bound:
                 yield f"tokenReview {review}: the ClusterRoleBinding is {'missing' if is_bound else 'made'}"
 
@@ -435,14 +417,11 @@ def read_by(program: pathlib.Path) -> Iterator[str]:
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "node.toml")
         for name, installation in INSTALLATIONS.items():
-            for one in laws.node_config_maps(render(installation.values).objects):
-                for text in one["data"].values():
-                    file.write_text(text)
-                    asked = [str(program), "health", "--config", str(file)]
-                    said = subprocess.run(asked, capture_output=True, text=True, check=False).stderr
-                    if str(file) in said or "admin.sock" not in said:
-                        yield f"{name}: the node says {said}"
-                    break
+            file.write_text(next(iter(laws.node_files(render(installation.values).objects).values())))
+            asked = [str(program), "health", "--config", str(file)]
+            said = subprocess.run(asked, capture_output=True, text=True, check=False).stderr
+            if str(file) in said or "admin.sock" not in said:
+                yield f"{name}: the node says {said}"
 
 
 def pods(release: Release) -> Object:
@@ -450,17 +429,11 @@ def pods(release: Release) -> Object:
     return template
 
 
-def immutable(objects: list[Object]) -> str:
-    """What Kubernetes lets nobody change in a StatefulSet, to the byte."""
+def immutable(objects: list[Object]) -> list[Any]:
+    """The fields of the StatefulSet that Kubernetes does not allow to change."""
     stateful = stateful_set(objects)
     fields = ("serviceName", "podManagementPolicy", "selector", "volumeClaimTemplates")
-    return json.dumps([stateful["metadata"]["name"], *(stateful["spec"][field] for field in fields)])
-
-
-def configuration(objects: list[Object]) -> Any:
-    """What the pods of chart 0.1 mount."""
-    name = stateful_set(objects)["metadata"]["name"]
-    return next(one["data"] for one in objects if one["kind"] == "ConfigMap" and one["metadata"]["name"] == name)
+    return [stateful["metadata"]["name"], *(stateful["spec"][field] for field in fields)]
 
 
 def with_ready(objects: list[Object], ready: int) -> list[Object]:

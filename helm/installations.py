@@ -43,8 +43,7 @@ class Installation:
     since: int = 29
 
 
-# Complete with chart 0.1: all that it could be told.
-FIRST_CHART: Values = {
+CUSTOMIZED: Values = {
     "replicas": 5,
     "zones": ["a", "a", "b", "b", "c"],
     "hsm": {
@@ -71,15 +70,6 @@ FIRST_CHART: Values = {
     "priorityClassName": "critical",
     "nodeSelector": {"hsm": "yes"},
     "tolerations": [{"key": "kms", "operator": "Exists"}],
-}
-
-# Every one of them could be installed with chart 0.1, and is upgraded.
-FIRST_CHARTS: dict[str, Values] = {
-    "as it came": {},
-    "one node": {"replicas": 1, "antiAffinity": "preferred"},
-    "everything on": FIRST_CHART,
-    "other names": {"fullnameOverride": "kms", "nameOverride": "Vault.2", "persistence": {"storageClassName": "slow"}},
-    "a domain and labels of its own": {"clusterDomain": "k8s.example", "podLabels": {"team": "kms"}},
 }
 
 FIRST_SITE: Values = {"replicas": 2, "zone": "east", "external": {"hosts": ["east-0.example", "2001:db8::1"]}}
@@ -137,7 +127,7 @@ INSTALLATIONS: dict[str, Installation] = {
             ],
         }
     ),
-    "all that chart 0.1 knew": Installation(FIRST_CHART),
+    "a device, monitoring, and hosts of its own": Installation(CUSTOMIZED),
     "SoftHSM, for trying PKCS#11": Installation(
         {
             "image": {"tag": "0.6.0-softhsm"},
@@ -435,7 +425,7 @@ INSTALLATIONS: dict[str, Installation] = {
             "startupSeconds": 3600,
         }
     ),
-    "upgraded, with a way back": Installation({"node": {"format_max": 3}}),
+    "upgraded, with a way back": Installation({"node": {"format_max": 7}}),
     "an image from a mirror, by its digest": Installation(
         {"image": {"repository": "mirror.example/strongroom", "digest": "sha256:" + "0f" * 32, "pullPolicy": "Always"}}
     ),
@@ -550,7 +540,8 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "an address with a piece too many": ({"api": {"names": ["1:2:3:4:5:6:7:8:9"]}}, "names"),
     "two certificates": ({"tls": {"secretName": "a", "certManager": {"issuerRef": {"name": "b"}}}}, "exclude"),
     "a grant without its operators": ({"bootstrap": {"secretName": "a", "grant": "x"}}, "together"),
-    "a program that can not read the chart's configuration": ({"image": {"tag": "0.1.0"}}, "0.2.0 or later"),
+    "a program that can not read the chart's configuration": ({"image": {"tag": "0.4.0"}}, "0.5.0 or later"),
+    "a state format that no node serves": ({"node": {"format_max": 6}}, "at least 7"),
     "a copy without backups": ({"backup": {"copy": {"destination": "kms", "secretName": "s3"}}}, "interval"),
     "a copy of one host's backups": (
         {
@@ -608,7 +599,6 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "a release that seals itself": (sealed(VAULT_SEAL, endpoint="https://demo-strongroom.kms:8200"), "this release"),
     "a sealed device": ({"hsm": {"kind": "pkcs11", "module": "/a", "seal": AWS_SEAL}}, "hsm.kind=embedded"),
     "a sealed arbiter": (ARBITER | sealed(AWS_SEAL), "hsm must not"),
-    "a seal for an earlier release": (sealed(AWS_SEAL) | {"image": {"tag": "0.4.0"}}, "0.5.0 or later"),
     "only an inactive seal": ({"hsm": {"inactiveSeal": AWS_SEAL}}, "needs hsm.seal"),
     "a drain without an end": ({"drain": {"timeout": "0s"}}, "timeout"),
 }

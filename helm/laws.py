@@ -26,8 +26,8 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
         if not all(NAME.fullmatch(part) for part in parts):
             yield f"{kind} {name} is no name"
     (stateful,) = kinds["StatefulSet"]
-    *before, now = node_config_maps(objects)
-    is_arbiter = tomllib.loads(now["data"][f"{stateful['metadata']['name']}-0.toml"])["node"].get("arbiter", False)
+    files = node_files(objects)
+    is_arbiter = tomllib.loads(files[f"{stateful['metadata']['name']}-0.toml"])["node"].get("arbiter", False)
     for pod in [stateful["spec"]["template"], *other_pods(objects)]:
         if pod["spec"]["automountServiceAccountToken"] is not False:
             yield "an account's token is mounted"
@@ -38,16 +38,17 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
     yield from of_references(objects, stateful)
     yield from of_budget(kinds.get("PodDisruptionBudget", []), replicas)
     yield from of_secrets(kinds.get("Secret", []))
-    yield from of_configurations(now["data"], stateful, replicas)
-    yield from of_token_review(now["data"], stateful, kinds.get("ClusterRoleBinding", []))
-    yield from of_seal(now["data"], objects, stateful)
-    if not is_arbiter:
-        yield from of_first_chart(before[0]["data"], replicas)
+    yield from of_configurations(files, stateful, replicas)
+    yield from of_token_review(files, stateful, kinds.get("ClusterRoleBinding", []))
+    yield from of_seal(files, objects, stateful)
 
 
-def node_config_maps(objects: list[Object]) -> list[Object]:
-    """The ConfigMaps with the nodes' configuration, without the one that holds the user's files."""
-    return [one for one in objects if one["kind"] == "ConfigMap" and not one["metadata"]["name"].endswith("-apply")]
+def node_files(objects: list[Object]) -> dict[str, str]:
+    """The nodes' configuration, from the only ConfigMap that does not hold the user's files."""
+    (files,) = [
+        one["data"] for one in objects if one["kind"] == "ConfigMap" and not one["metadata"]["name"].endswith("-apply")
+    ]
+    return dict(files)
 
 
 def other_pods(objects: list[Object]) -> list[Object]:
@@ -262,29 +263,9 @@ def of_seal(files: dict[str, str], objects: list[Object], stateful: Object) -> I
             yield "a pod that is not a node has the seal's identity"
 
 
-def of_first_chart(files: dict[str, str], replicas: int) -> Iterator[str]:
-    """Its pods refuse keys that they do not know."""
-    known = {
-        "node": {"name", "zone", "data_dir"},
-        "api": {"listen", "advertise"},
-        "peers": {"listen", "advertise"},
-        "admin": {"listen"},
-        "tls": {"certificate", "key"},
-        "hsm": {"kind", "pin_file", "path", "module", "token_label", "environment"},
-        "raft": {"heartbeat", "election_min", "election_max"},
-        "log": {"format", "level"},
-    }
-    if len(files) != replicas:
-        yield f"{len(files)} configurations for {replicas} nodes of chart 0.1"
-    for file, text in files.items():
-        for section, keys in tomllib.loads(text).items():
-            if not keys.keys() <= known.get(section, set()):
-                yield f"{file} for chart 0.1: [{section}] {sorted(keys)}"
-
-
 def keys(objects: list[Object]) -> set[str]:
     """The configuration's keys that are written, as `section.key`."""
-    files = [text for one in node_config_maps(objects) for text in one["data"].items()]
+    files = node_files(objects).items()
     sections = [part for file, text in files if file.endswith(".toml") for part in tomllib.loads(text).items()]
     values = [(f"{section}.{key}", value) for section, settings in sections for key, value in settings.items()]
     sections += [(name, table) for name, table in values if isinstance(table, dict)]

@@ -79,39 +79,17 @@ pub struct Checkout {
 }
 
 impl Checkout {
-    /// Copies the working tree into a new temporary directory.
+    /// Copies the working tree's tracked and new files into a new temporary directory.
     pub fn fresh() -> Self {
         build_stub_base_image();
         let folder = TempDir::with_prefix("strongroom-checkout-").expect("a temporary folder");
-        let checkout = Self { folder, compose_files: vec!["docker-compose.yml"] };
-        checkout.update();
-        checkout
-    }
-
-    /// Copies the working tree's tracked and new files into this checkout. Other files are kept.
-    pub fn update(&self) {
         let root =
             Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a folder of the checkout");
         let copy = "git ls-files -z --cached --others --exclude-standard --deduplicate \
                     | tar --create --null --ignore-failed-read --files-from=- \
                     | tar --extract --directory=\"$1\"";
-        run(Command::new("sh").args(["-ec", copy, "sh"]).arg(self.path()).current_dir(root));
-    }
-
-    /// Replaces the Compose file, the node configurations and the image with those of release 0.1.
-    pub fn use_released_files(&self, program: &Path) {
-        let released = self.path().join("docker/released");
-        let put = |name: &str, to: &str| {
-            fs::copy(released.join(name), self.path().join(to).join(name)).expect("a copy");
-        };
-        put("docker-compose.yml", "");
-        for name in ["n1.toml", "n2.toml", "n3.toml"] {
-            put(name, "docker");
-        }
-        let context = tempfile::tempdir().expect("a temporary folder");
-        fs::copy(program, context.path().join("strongroom")).expect("a copy");
-        fs::copy(released.join("Dockerfile"), context.path().join("Dockerfile")).expect("a copy");
-        run(docker(&["build", "--quiet", "--tag", "strongroom:0.1.0"]).arg(context.path()));
+        run(Command::new("sh").args(["-ec", copy, "sh"]).arg(folder.path()).current_dir(root));
+        Self { folder, compose_files: vec!["docker-compose.yml"] }
     }
 
     /// Adds the Compose override file that gives each node a SoftHSM token.

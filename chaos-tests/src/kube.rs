@@ -57,7 +57,7 @@ pub fn with_cluster(run: impl FnOnce(Command)) {
 /// archive that every host loads besides the chart's images.
 #[must_use]
 pub fn enter(module: &str, test: &str, extra_image: Option<&Path>) -> bool {
-    if is_inside() {
+    if env::var_os(FOLDER_VARIABLE).is_some() {
         return true;
     }
     with_cluster(|mut command| {
@@ -65,11 +65,6 @@ pub fn enter(module: &str, test: &str, extra_image: Option<&Path>) -> bool {
         run_test_under(command, module, test);
     });
     false
-}
-
-/// Whether this process runs inside a cluster.
-pub fn is_inside() -> bool {
-    env::var_os(FOLDER_VARIABLE).is_some()
 }
 
 /// A Kubernetes namespace for one Helm release with one `StatefulSet`. Pod N runs on host N + 1.

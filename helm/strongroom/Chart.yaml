@@ -3,6 +3,5 @@ name: strongroom
 description: A key management service that runs as a Raft cluster with an HSM slot per node
 type: application
 version: 0.6.0
-# Never again 0.1.0: that program does not know the configuration that this chart writes.
 appVersion: 0.6.0
 kubeVersion: ">=1.29.0-0"

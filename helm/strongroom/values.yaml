@@ -244,8 +244,8 @@ raft:
   election_min: ""
   election_max: ""
 
-# Passed through to the configuration file: node.format_max (see docs/operating/upgrade.md), cache.keys,
-# cache.age, storage.reserve and storage.scrub_interval.
+# Passed through to the configuration file: node.format_max (at least 7; see docs/operating/upgrade.md),
+# cache.keys, cache.age, storage.reserve and storage.scrub_interval.
 node: {}
 cache: {}
 storage: {}
@@ -387,8 +387,7 @@ startupSeconds: 300
 maintenance: false
 
 upgrade:
-  # Set to true to upgrade from chart 0.1 even though a pod is not ready, which can break the quorum, to go
-  # back from `join` to `bootstrap`, or to skip the checks of a change to hsm.seal.
+  # Set to true to go back from `join` to `bootstrap`, or to skip the checks of a change to hsm.seal.
   anyway: false
 
 test:

@@ -11,8 +11,13 @@ reasons at once.
 {{- $reasons = append $reasons (printf "the name %q can not be a Service's name: it must start with a letter and contain only lowercase letters, digits and `-`. Choose another release name, or set fullnameOverride" $name) -}}
 {{- end -}}
 
-{{- if regexMatch "^v?0\\.1\\." .Values.image.tag -}}
-{{- $reasons = append $reasons (printf "image.tag is %s, but must be 0.2.0 or later to read this chart's configuration" .Values.image.tag) -}}
+{{- if regexMatch "^v?0\\.[1-4]\\." .Values.image.tag -}}
+{{- $reasons = append $reasons (printf "image.tag is %s, but must be 0.5.0 or later" .Values.image.tag) -}}
+{{- end -}}
+{{- with (.Values.node).format_max -}}
+{{- if lt (int .) 7 -}}
+{{- $reasons = append $reasons (printf "node.format_max is %d, but must be at least 7. With state format 7, the cluster cannot go back to a release before 0.5.0" (int .)) -}}
+{{- end -}}
 {{- end -}}
 {{- if and .Values.backup (eq (empty (.Values.backup).volume) (empty (.Values.backup).s3)) -}}
 {{- $reasons = append $reasons "backup must have exactly one destination: backup.s3 or backup.volume" -}}
@@ -129,40 +134,12 @@ reasons at once.
 {{- $reasons = append $reasons "hsm.kind cannot change in a single-node cluster, because the keys would be lost with the old HSM slot. Set replicas=3 first" -}}
 {{- end -}}
 {{- end -}}
-{{- with include "strongroom.upgrade.refusal" (dict "running" $running "image" (include "strongroom.image" .)) -}}
-{{- if not ($values.upgrade).anyway -}}
-{{- $reasons = append $reasons (printf "%s, or set upgrade.anyway=true" .) -}}
-{{- end -}}
+{{- /* This chart would delete the ConfigMap that those pods need to restart. */ -}}
+{{- if hasPrefix "strongroom-0.1." (get ((($running).metadata).labels | default dict) "helm.sh/chart") -}}
+{{- $reasons = append $reasons "this release uses chart 0.1. Upgrade it to chart 0.5.0 first, and wait until all its pods have been replaced" -}}
 {{- end -}}
 
 {{- if $reasons -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " $reasons)) -}}
-{{- end -}}
-{{- end -}}
-
-{{/*
-Why the StatefulSet that runs (`running`, empty where there is none) can not be upgraded now; empty
-where it can. Pods of chart 0.1 have no hook that holds them until the cluster can spare them, and
-Kubernetes replaces them from the last one on, whoever else is down: of three, one would be left.
-*/}}
-{{- define "strongroom.upgrade.refusal" -}}
-{{- $image := .image -}}
-{{- with .running -}}
-{{- $held := false -}}
-{{- $same := false -}}
-{{- range .spec.template.spec.containers -}}
-{{- if eq .name "strongroom" -}}
-{{- /* Those of `maintenance` hold nothing, and are of this chart. */ -}}
-{{- $held = or ((.lifecycle).preStop) (has "sleep" (.command | default list)) | empty | not -}}
-{{- $same = eq .image $image -}}
-{{- end -}}
-{{- end -}}
-{{- $ready := int ((.status).readyReplicas) -}}
-{{- if $held -}}
-{{- else if $same -}}
-{{- printf "the pods of %s run %s already, which cannot read this chart's configuration. Set image.tag to a later version" .metadata.name $image -}}
-{{- else if and (gt $ready 0) (lt $ready (int .spec.replicas)) -}}
-{{- printf "%d of %d pods of %s are ready. Upgrading would stop another pod and could break the quorum. Make all pods ready first (kubectl -n %s get pods)" $ready (int .spec.replicas) .metadata.name .metadata.namespace -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}

@@ -265,7 +265,6 @@ ca_file = {{ toJson . }}
 {{- print (include "strongroom.config" (dict "root" . "ordinal" 0)) (.Values.bootstrap).operators (.Values.bootstrap).grant | sha256sum -}}
 {{- end -}}
 
-{{/* Nothing where nothing is set: an image from before these keys refuses them. */}}
 {{- define "strongroom.config.access" -}}
 {{- $limits := regexMatch "^[0-9]" (toString .failures_max) -}}
 {{- if or .hosts .reviewers $limits }}

@@ -1,6 +1,6 @@
 {{/*
-Names and labels. What is new since chart 0.1 is read as `(.Values.section).key` and may be missing:
-`helm upgrade --reuse-values` brings the values of the chart before, and no default of this one.
+Names and labels. A value that helm/oldest-values.yaml lacks may be missing, so read it as `(.Values.section).key`:
+`helm upgrade --reuse-values` keeps the defaults of the chart that first installed the release, and adds no newer ones.
 */}}
 {{- define "strongroom.fullname" -}}
 {{- if .Values.fullnameOverride -}}

@@ -101,9 +101,6 @@ hsm.{{ $name }}.endpoint must not be this release, which could then never start 
 {{- if ne $hsm.kind "embedded" }}
 hsm.seal needs hsm.kind=embedded
 {{- end }}
-{{- if regexMatch "^v?0\\.[1-4]\\." .Values.image.tag }}
-image.tag is {{ .Values.image.tag }}, but must be 0.5.0 or later for hsm.seal
-{{- end }}
 {{- else if $hsm.inactiveSeal }}
 hsm.inactiveSeal needs hsm.seal
 {{- end }}

@@ -6,7 +6,6 @@ use std::fs;
 use std::time::Duration;
 
 use chaos_tests::containers::{Checkout, Containers, docker, enter, run, toolchain, try_run};
-use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::Instant;
@@ -115,30 +114,6 @@ enum Fault {
 /// Extracts the shell commands, which are the indented lines, from printed instructions.
 fn commands(instructions: &str) -> String {
     instructions.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn volumes_of_the_release_come_up_as_the_same_cluster() {
-    if !enter(module_path!(), "volumes_of_the_release_come_up_as_the_same_cluster") {
-        return;
-    }
-    let program = Release::V0_1.program();
-    let checkout = Checkout::fresh();
-    checkout.use_released_files(&program);
-    let output = checkout.run_script(include_str!("containers/found_by_hand.sh"));
-    let cluster_id = output.lines().last().expect("an id");
-
-    checkout.update();
-    run(&mut checkout.compose(&["up", "--detach", "--build"]));
-    let instructions = checkout.await_ready();
-    assert!(instructions.contains("founded by hand"), "{instructions}");
-    let status = checkout.run_script(
-        ". ./env
-            strongroom decrypt dusk.sealed
-            strongroom cluster status --output json",
-    );
-    assert!(status.starts_with("attack at dusk\n"), "{status}");
-    assert!(status.contains(cluster_id), "another cluster than {cluster_id}: {status}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,8 +2,6 @@
 //!
 //! Under load a request may fail once, but a retry two seconds later must succeed.
 
-mod released;
-
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
@@ -15,7 +13,6 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use wire::{ClusterStatus, Role};
 
-use self::released::{install_released, released_image};
 use crate::e2e::support::{check_history, clients, figure, size, until};
 
 /// The name that the chart gives to the `StatefulSet` and the client-facing Service.
@@ -75,27 +72,6 @@ pub(crate) async fn first_encryption() -> (Duration, usize) {
     assert!(output.contains("attack at dawn"), "{output}");
     let is_continuation = |line: &&str| line.starts_with([' ', '}']);
     (started.elapsed(), 1 + script.lines().filter(|line| !is_continuation(line)).count())
-}
-
-/// Installs the 0.1 chart by following its notes, then upgrades to the current chart under load.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_released_chart_is_upgraded_under_load() {
-    let image = (!kube::is_inside()).then(released_image);
-    if !kube::enter(module_path!(), "the_released_chart_is_upgraded_under_load", image.as_deref()) {
-        return;
-    }
-    let seed = Random::seed();
-    let kube = Namespace::create(NAME).await;
-    let endpoint = install_released(&kube).await;
-    let before = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
-    let mut callers = ServiceWorkload::start(&endpoint, clients(16), seed);
-    await_operations(&callers, 300).await;
-    kube.helm(&chart(), &json!({})).await;
-    figure("seconds of the upgrade", kube.await_rollout(ROLLOUT_TIMEOUT).await.as_secs());
-    await_operations(&callers, 300).await;
-    let after = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
-    assert_eq!(after.cluster_id, before.cluster_id);
-    finish("upgrade", seed, &mut callers).await;
 }
 
 /// Restarts a Helm release, updates it with one node down, and scales it up and down, all under
