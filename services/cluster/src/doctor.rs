@@ -1,8 +1,7 @@
 //! Checks whether the cluster is fit for production. This file gathers the facts, and `findings`
 //! judges them.
 //!
-//! The node that received the request does this work, on top of the leader's status. The checks
-//! therefore also work during an upgrade, while the leader runs an older release.
+//! The node that received the request does this work, on top of the leader's status.
 
 mod authorities;
 mod expiry;
@@ -98,8 +97,7 @@ impl Doctor {
             });
             Ok(Facts {
                 now: authz.now(),
-                format: status.format,
-                members: MemberFacts::all(status, &nodes),
+                members: MemberFacts::all(status),
                 survives: status.survives,
                 has_exposed_keys: !status.exposed_keys.is_empty(),
                 kits: status.kits.clone(),
@@ -163,24 +161,14 @@ impl Doctor {
         }
     }
 
-    /// Before state format 6 no backup is recorded, and a node of release 0.3 reports only the time
-    /// and index of its scheduled ones.
     fn newest_backup(
         &self,
         status: &ClusterStatus,
         nodes: &BTreeMap<NodeId, NodeFacts>,
     ) -> Result<Option<BackupRecord>, Error> {
         let recorded = self.handles.local.read(|view| view::newest_backup(view))?;
-        let scheduled = status.backups.as_ref().and_then(|backups| backups.last);
-        let scheduled = match scheduled {
-            Some((_, file)) => {
-                let cluster = self.recorder.infer_cluster(&file)?;
-                cluster.map(|cluster| self.recorder.describe_file(&file, cluster))
-            }
-            None => None,
-        };
         let unrecorded = nodes.values().filter_map(|node| node.unrecorded_backup.clone());
-        let all = unrecorded.chain(recorded).chain(scheduled);
+        let all = unrecorded.chain(recorded);
         Ok(all.filter(|backup| backup.cluster == status.cluster).max_by_key(BackupRecord::recency))
     }
 }
@@ -242,10 +230,6 @@ fn find_bootstrap_token(records: &dyn Records) -> Result<Option<Token>, Error> {
             && token.expires_at.is_none()
             && token.roles.iter().eq(TokenRole::FIRST_FOUR)
     };
-    // The oldest state formats have no index of names.
-    if view::access(records)?.is_none() {
-        return Ok(view::tokens(records)?.into_iter().find(is_bootstrap));
-    }
     let index = (&Namespace::default(), false);
     for id in view::token_ids(records, index, Some(NAME), BOOTSTRAP_CANDIDATES_MAX)? {
         let token = view::token(records, id)?.filter(|token| token.name == NAME);

@@ -226,28 +226,6 @@ async fn a_request_counts_as_waiting_until_it_is_approved() {
     await_metric(&team.cluster, "strongroom_approvals_waiting", 0).await;
 }
 
-/// For the upgrade test, while the leader still runs release 0.3 and only the first node is new.
-pub(super) async fn back_up_during_an_upgrade(cluster: &DevCluster) {
-    for id in ["upgrade_unfinished", "no_recovery_kit", "bootstrap_token", "software_hsm"] {
-        assert!(find(cluster, id).await.is_some(), "{id}");
-    }
-    fix(cluster, "no_backup").await;
-    // An old node rejects the backup's file name, and has no findings.
-    let [new, old] = [0, 1].map(|node| &cluster.nodes[node].address);
-    shell(
-        cluster,
-        &format!("strongroom --addr {old} backup --recipients-file backup.pub --out old.age"),
-    );
-    shell(cluster, &format!("strongroom --addr {old},{new} doctor | grep no_recovery_kit"));
-}
-
-pub(super) async fn await_record_after_an_upgrade(cluster: &DevCluster) {
-    eventually("the backup is recorded", async || {
-        backup_records(&cluster.client(), "download").await.len() == 1
-    })
-    .await;
-}
-
 /// For the restore test: the restored backup is known, but the new cluster needs one of its own.
 pub(super) async fn await_record_after_a_restore(client: &Client, old_cluster: &str) {
     eventually("the restored backup is recorded once", async || {

@@ -108,14 +108,8 @@ async fn upgrade_and_back(release: Release) {
     for node in 0..cluster.nodes.len() {
         restart_with(&mut cluster, node, &new, &work).await;
         restarts += 1;
-        if matches!((release, node), (Release::V0_3, 0)) {
-            super::doctor::back_up_during_an_upgrade(&cluster).await;
-        }
     }
     await_newest_format(&cluster).await;
-    if matches!(release, Release::V0_3) {
-        super::doctor::await_record_after_an_upgrade(&cluster).await;
-    }
     let taken = Some(Code::AlreadyExists);
     assert_eq!(create_capitalized_key(&cluster).await, [None, taken, taken], "the first makes it");
     let elapsed = started.elapsed();

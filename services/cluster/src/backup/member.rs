@@ -66,7 +66,7 @@ impl MemberBackups {
             chain_status: chain_status.into(),
             backup_failed: Notify::new(),
         };
-        // The backups of an earlier release must be found before the state format changes.
+        // The leader must not find this node without its backups, or it would ask for a new one.
         let destination = &member.writer.schedule.destination;
         if destination.as_folder().is_some()
             && let Ok(inventory) = Inventory::read(destination, &member.writer.service.recorder)

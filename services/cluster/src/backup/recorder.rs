@@ -1,8 +1,8 @@
 //! Records this node's backups in the replicated state.
 //!
 //! A backup never fails because it cannot be recorded. Its record waits in memory while the cluster
-//! has no leader, no disk space or an older state format. After a restart, the node finds its
-//! scheduled backups again in their destination.
+//! has no leader or no disk space. After a restart, the node finds its scheduled backups again in
+//! their destination.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use backup_store::BackupName;
 use model::{
-    BackupContents, BackupKind, BackupRecord, FORMAT_6, RecordBackup, RecordBackupChain,
+    BackupContents, BackupKind, BackupRecord, RecordBackup, RecordBackupChain,
     RecordBackupProgress, Reject, SuccessionCause, view,
 };
 use model_types::{ClusterId, Lineage, NodeId, Time};
@@ -97,10 +97,6 @@ impl BackupRecorder {
 
     async fn send(&self, backup: &BackupRecord) -> Result<(), Error> {
         let local = &self.handles.local;
-        let current = local.state_format()?;
-        if current < FORMAT_6 {
-            return Err(Reject::NeedsFormat { needed: FORMAT_6, current }.into());
-        }
         if local.read(|view| view::knows_backup(view, backup))? {
             return Ok(());
         }
@@ -135,7 +131,7 @@ impl BackupRecorder {
 
     /// Describes a scheduled backup by its file name alone, so that all nodes that share a
     /// destination give it the same id.
-    pub(crate) fn describe_file(&self, file: &VerifiedBackup, cluster: ClusterId) -> BackupRecord {
+    pub(super) fn describe_file(&self, file: &VerifiedBackup, cluster: ClusterId) -> BackupRecord {
         let name = BackupName::new(self.lineage(), file.at, file.index).to_string();
         let digest = crypto::sha256(name.as_bytes());
         let id = std::array::from_fn(|at| digest[at]);
@@ -154,19 +150,17 @@ impl BackupRecorder {
     }
 
     /// Infers the cluster of a scheduled backup from before release 0.5, whose file names none.
-    pub(crate) fn infer_cluster(&self, file: &VerifiedBackup) -> Result<Option<ClusterId>, Error> {
+    pub(super) fn infer_cluster(&self, file: &VerifiedBackup) -> Result<Option<ClusterId>, Error> {
         if let Some(cluster) = self.recorded_cluster(file)? {
             return Ok(Some(cluster));
         }
-        let local = &self.handles.local;
-        let successions = local.read(|view| view::successions(view))?;
+        let successions = self.handles.local.read(|view| view::successions(view))?;
         // File names have the time in whole seconds.
         let later = successions
             .iter()
             .find(|next| file.index <= next.index || file.at.0 / 1000 < next.at.0 / 1000);
-        // A restored cluster has recorded its own older backups by the time it has format 6. Any
-        // other may be from a predecessor that is still running.
-        let is_own = successions.is_empty() || local.state_format()? < FORMAT_6;
+        // In a restored cluster, a later backup may be from a predecessor that is still running.
+        let is_own = successions.is_empty();
         Ok(later.map(|next| next.from).or(is_own.then_some(self.cluster()?)))
     }
 

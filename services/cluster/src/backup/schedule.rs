@@ -7,7 +7,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::{BackupProgress, BeginContinuousBackup, FORMAT_7, IncrementSecret, view};
+use model::{BackupProgress, BeginContinuousBackup, IncrementSecret, view};
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use tokio::sync::watch;
@@ -211,11 +211,8 @@ impl ScheduledBackups {
         {
             return Ok(());
         }
-        let mut chains = Vec::new();
-        if handles.local.state_format()? >= FORMAT_7 {
-            chains = self.chain_statuses().await;
-            chains.retain(|(node, status)| status.is_continuous && !self.diverged.contains(*node));
-        }
+        let mut chains = self.chain_statuses().await;
+        chains.retain(|(node, status)| status.is_continuous && !self.diverged.contains(*node));
         if !chains.is_empty() {
             self.begin_continuous_backup().await?;
         }

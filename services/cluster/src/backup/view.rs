@@ -13,7 +13,7 @@ pub struct BackupView {
     pub running: Option<NodeId>,
     /// The most recent failure, unless a backup has succeeded since.
     pub failed: Option<(NodeId, String)>,
-    /// `None` before state format 7, and if increments are neither configured nor required.
+    /// `None` if increments are neither configured nor required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<ContinuousView>,
     /// For each node whose folder has backups of a predecessor or successor of this cluster, their

@@ -1,15 +1,14 @@
 //! The input of the production checks. It contains no name that the caller may not read.
 
-use std::collections::BTreeMap;
-
 use model::{BackupRecord, Drill, MembershipState, ToleratedFailures};
 use model_types::{MemberRole, Minting, NodeId, Span, Time, TokenId};
 use raft_store::StorageState;
+use values::KekProtection;
 
 use super::expiry::ExpiringGroup;
 use crate::backup::ContinuousView;
 use crate::kek::KitSummary;
-use crate::protocol::NodeFacts;
+use crate::protocol::NodeStatus;
 use crate::status::overview::ClusterStatus;
 use crate::status::poller::NodeView;
 
@@ -20,7 +19,6 @@ pub(super) const BACKUP_LAG_MAX: Span = Span(60_000);
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
 pub(super) struct Facts {
     pub(super) now: Time,
-    pub(super) format: u16,
     pub(super) members: Vec<MemberFacts>,
     pub(super) survives: ToleratedFailures,
     pub(super) has_exposed_keys: bool,
@@ -74,8 +72,8 @@ pub(super) struct MemberFacts {
     /// The zone in which the member votes. An arbiter votes, and a standby does not.
     pub(super) voting_zone: Option<String>,
     pub(super) is_arbiter: bool,
-    /// The kind and model of the HSM token. Empty if the member has none or did not respond.
-    pub(super) hsm: String,
+    /// `None` if the member has no HSM token or did not respond.
+    pub(super) protection: Option<KekProtection>,
     /// Why the member did not respond.
     pub(super) silence: Option<String>,
     pub(super) hsm_failure: Option<String>,
@@ -110,23 +108,16 @@ impl Facts {
 }
 
 impl MemberFacts {
-    pub(super) fn protection(&self) -> Option<values::KekProtection> {
-        crate::status::protection::parse(&self.hsm)
-    }
-
-    pub(super) fn all(status: &ClusterStatus, nodes: &BTreeMap<NodeId, NodeFacts>) -> Vec<Self> {
+    pub(super) fn all(status: &ClusterStatus) -> Vec<Self> {
         let member = |view: &NodeView| {
             let report = view.status.as_ref().filter(|_| view.role != MemberRole::Arbiter);
-            let model = nodes.get(&view.node).map_or("", |node| &node.hsm_model);
             Self {
                 id: view.node,
                 name: view.name.clone(),
                 is_voter_without_zone: view.votes && view.zone.is_none(),
                 voting_zone: view.zone.clone().filter(|_| view.votes),
                 is_arbiter: view.role == MemberRole::Arbiter,
-                hsm: report
-                    .map(|report| format!("{} {model} {}", report.hsm_kind, report.hsm_profile))
-                    .unwrap_or_default(),
+                protection: report.and_then(NodeStatus::protection),
                 silence: view.silence.clone(),
                 hsm_failure: report.and_then(|report| report.hsm_reason.clone()),
                 is_short_of_space: view.storage.is_some_and(|disk| disk.state != StorageState::Ok),

@@ -5,7 +5,7 @@ mod protection;
 
 use std::collections::BTreeMap;
 
-use model::{ErasureCause, FORMAT_6, LifetimeKind, PendingErasure};
+use model::{ErasureCause, LifetimeKind, PendingErasure};
 use model_types::{Minting, Span, Time};
 use telemetry::Label;
 use values::{Finding, Severity};
@@ -89,7 +89,7 @@ fn member(member: &MemberFacts) -> Vec<Finding> {
     all
 }
 
-/// All releases send a warning as one line that starts with its kind.
+/// A member sends a warning as one line that starts with its kind.
 fn member_warning(name: &str, line: &str) -> Finding {
     let cause = |kind: WarningKind| line.strip_prefix(&format!("`{}`: ", kind.word()));
     if let Some(cause) = cause(WarningKind::Seal) {
@@ -193,11 +193,6 @@ fn recovery_kit(facts: &Facts) -> Option<Finding> {
 }
 
 fn drill(facts: &Facts) -> Option<Finding> {
-    if facts.format < FORMAT_6 {
-        let message = "The cluster has not finished its upgrade. It records backups and drills once \
-                       every node runs this release.";
-        return Some(warning("upgrade_unfinished", message, STATUS));
-    }
     let is_removed = |id| facts.kits.iter().all(|kit| kit.id != id);
     let problem = match &facts.drill {
         None => "No restore drill is recorded".to_owned(),

@@ -4,6 +4,7 @@ use model::{
     BackupContents, BackupKind, CredentialLifetime, Drill, RecordDrill, ToleratedFailures,
 };
 use model_types::{ClusterId, KitId, MachineId, Minting, TokenId};
+use values::KekProtection::{AtRest, Hsm, KmsSealed, Software};
 
 use super::*;
 use crate::KitSummary;
@@ -18,7 +19,7 @@ fn healthy() -> Facts {
     let member = |id| MemberFacts {
         id: NodeId(id),
         name: format!("kms-{id}"),
-        hsm: "pkcs11 Thales Luna".into(),
+        protection: Some(Hsm),
         ..MemberFacts::default()
     };
     let backup = BackupRecord {
@@ -44,7 +45,6 @@ fn healthy() -> Facts {
     };
     Facts {
         now: NOW,
-        format: 6,
         members: (1..=3).map(member).collect(),
         survives: ToleratedFailures { nodes: 1, zones: 1 },
         has_exposed_keys: false,
@@ -153,12 +153,11 @@ const CASES: &[Case] = &[
     ("warning fault_tolerance", "Add voters until", |facts| vote_in(facts, "aaabc")),
     ("warning fault_tolerance", "Add voters until", |facts| { vote_in(facts, "aab"); facts.members[1].is_arbiter = true; }),
     ("warning fault_tolerance", "on kms-2,", |facts| facts.members[1].is_voter_without_zone = true),
-    ("warning kms_sealed", "kms-sealed on kms-1.", |facts| facts.members[0].hsm = "embedded; protection: kms-sealed".into()),
-    ("warning kms_sealed", "an earlier token", |facts| facts.members[0].hsm = "embedded; protection: kms-sealed".into()),
-    ("warning hsm_weakness", "at-rest on kms-1.", |facts| facts.members[0].hsm = "pkcs11; protection: at-rest".into()),
+    ("warning kms_sealed", "kms-sealed on kms-1.", |facts| facts.members[0].protection = Some(KmsSealed)),
+    ("warning kms_sealed", "an earlier token", |facts| facts.members[0].protection = Some(KmsSealed)),
+    ("warning hsm_weakness", "at-rest on kms-1.", |facts| facts.members[0].protection = Some(AtRest)),
     ("serious seal", "hsm reseal", |facts| facts.members[0].warnings.push("`hsm.seal`: denied".into())),
-    ("warning software_hsm", "on kms-1.", |facts| facts.members[0].hsm = "embedded ".into()),
-    ("warning software_hsm", "on kms-3.", |facts| facts.members[2].hsm = "pkcs11 SoftHSM project".into()),
+    ("warning software_hsm", "on kms-1.", |facts| facts.members[0].protection = Some(Software)),
     ("warning pending_erasure", "at least 3,", |facts| facts.unnamed_erasures = 3),
     ("serious exposed_keys", "inventory", |facts| facts.has_exposed_keys = true),
     ("serious no_recovery_kit, warning no_drill", "operator-2.pem", |facts| facts.kits.clear()),
@@ -186,7 +185,6 @@ const CASES: &[Case] = &[
     ("warning no_drill", "share-2-of-3", |facts| facts.drill = None),
     ("warning no_drill", r"'./-a'\''$(b)'", |facts| { drill(facts).at.0 -= 1; backup(facts).file = Some("-a'$(b)".into()); }),
     ("serious drill_failed", "--record", |facts| drill(facts).result.failed_versions = 1),
-    ("warning upgrade_unfinished", "upgrade", |facts| { facts.drill = None; facts.format = 5; }),
     ("warning operator_threshold", "04 --operator 05", |facts| facts.operator_threshold = 1),
     ("serious operator_threshold", "strongroom init", |facts| facts.has_generated_operator = true),
     ("serious bootstrap_token", "token create", |facts| facts.bootstrap_token = Some(BootstrapToken { id: None, is_caller: true })),
@@ -268,12 +266,12 @@ fn expire_ca(facts: &mut Facts, days: u64) {
 
 #[test]
 fn the_bootstrap_secret_is_reported_only_where_it_bypasses_a_seal() {
-    for (word, admits_by_secret) in [("kms-sealed", true), ("kms-sealed", false), ("hsm", true)] {
+    for (protection, admits_by_secret) in [(KmsSealed, true), (KmsSealed, false), (Hsm, true)] {
         let bootstrap_join_token = admits_by_secret.then_some(TokenId([1; 16]));
         let mut facts = Facts { bootstrap_join_token, ..healthy() };
-        facts.members[0].hsm = format!("; protection: {word}");
+        facts.members[0].protection = Some(protection);
         let found =
             findings::findings(&facts).iter().any(|finding| finding.id == "bootstrap_secret");
-        assert_eq!(found, admits_by_secret && word != "hsm");
+        assert_eq!(found, admits_by_secret && protection != Hsm);
     }
 }

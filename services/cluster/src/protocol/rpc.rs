@@ -72,7 +72,7 @@ pub(crate) struct RewrapCheck {
 /// What `doctor` needs to know about a member besides its status.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct NodeFacts {
-    /// The manufacturer and model of the HSM token.
+    /// The manufacturer and model of the HSM token. Only release 0.5 reads it.
     pub(crate) hsm_model: String,
     pub(crate) backup_interval_ms: Option<u64>,
     /// The member's newest backup that is not in the replicated state yet.

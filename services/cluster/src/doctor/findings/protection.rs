@@ -8,7 +8,7 @@ use crate::doctor::facts::Facts;
 use crate::doctor::fixes::{PROBE_HSM, STATUS};
 
 pub(super) fn software_hsm(facts: &Facts) -> Option<Finding> {
-    let names = member_names(facts, |member| member.protection() == Some(Software))?;
+    let names = member_names(facts, |member| member.protection == Some(Software))?;
     let message = format!(
         "The KEK is in a software token on {names}. Anyone with the token's files and PIN can read \
          it. Configure and probe an HSM or a seal on each host, and then replace the node."
@@ -17,7 +17,7 @@ pub(super) fn software_hsm(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn kms_sealed(facts: &Facts) -> Option<Finding> {
-    let names = member_names(facts, |member| member.protection() == Some(KmsSealed))?;
+    let names = member_names(facts, |member| member.protection == Some(KmsSealed))?;
     let message = format!(
         "The protection is {KmsSealed} on {names}. A copy of a volume reveals no key, unless it \
          contains the seal's credentials or an earlier token. The KEK is in memory. Restrict root \
@@ -27,7 +27,7 @@ pub(super) fn kms_sealed(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn at_rest(facts: &Facts) -> Option<Finding> {
-    let names = member_names(facts, |member| member.protection() == Some(AtRest))?;
+    let names = member_names(facts, |member| member.protection == Some(AtRest))?;
     let message = format!(
         "The protection is only {AtRest} on {names}. Because of a weakness of the token, the KEK may be \
          in memory, or anyone with the PIN may be able to extract it."
@@ -36,7 +36,7 @@ pub(super) fn at_rest(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn bootstrap_secret(facts: &Facts) -> Option<Finding> {
-    let is_sealed = facts.members.iter().any(|member| member.protection() == Some(KmsSealed));
+    let is_sealed = facts.members.iter().any(|member| member.protection == Some(KmsSealed));
     let message = "The bootstrap secret still admits nodes, so anyone who has it can get the KEK \
                    without a seal. Revoke it once every node has joined.";
     let fix = format!("strongroom cluster revoke-join-token {}", facts.bootstrap_join_token?);
