@@ -31,15 +31,16 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use backup_service::BackupStream;
+pub use backup_store::messages::BackupView;
 pub use certificate_service::{
     AcmeObject, AcmeResource, CertificateOrder, Jws, JwsError, RenewalWindow, SubjectKey,
 };
 pub use cluster_service::{
-    AutoBootstrapStatus, BackupStream, BackupView, ClusterSettings, ClusterSettingsPatch,
-    ClusterStatus, DiskStatus, EscrowedKek, ExposedVersion, ExposureView, FleetHealth,
-    FormatSwitch, KekStatus, KitSummary, KitView, NewJoinToken, NodeHealth, NodeRecovery,
-    NodeStatus, NodeView, OutgoingEpoch, Phase, RecoveryPath, Role, StorageState, TombstonePage,
-    UpgradeBlocker,
+    AutoBootstrapStatus, ClusterSettings, ClusterSettingsPatch, ClusterStatus, DiskStatus,
+    EscrowedKek, ExposedVersion, ExposureView, FleetHealth, FormatSwitch, KekStatus, KitSummary,
+    KitView, NewJoinToken, NodeHealth, NodeRecovery, NodeStatus, NodeView, OutgoingEpoch, Phase,
+    RecoveryPath, Role, StorageState, TombstonePage, UpgradeBlocker,
 };
 pub use key_service::{
     AgreeItem, AliasCondition, AttributeUpdate, CertificateItem, CompromiseReport, CsrItem,
@@ -86,5 +87,7 @@ pub use node::{Node, Record, ResponseFuture};
 pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;
 pub use requests::sealing::{OperationResult, Recipient, SecretOutput};
-pub use services::{Services, new_certificate_service};
+pub use services::{
+    ServiceParts, Services, new_backup_service, new_certificate_service, new_doctor,
+};
 pub use signing_tokens::{LinkSource, TokenObject};

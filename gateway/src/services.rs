@@ -1,6 +1,8 @@
 //! Bundles the node's services and implements [`Node`] for them.
 
+mod backups;
 mod certificates;
+mod doctor;
 mod evidence;
 
 use std::net::IpAddr;
@@ -8,8 +10,10 @@ use std::time::Duration;
 
 use access_service::AccessService;
 use audit_service::AuditService;
+use backup_service::{BackupService, ScheduledBackups};
 use certificate_service::CertificateService;
 use cluster_service::ClusterServices;
+use doctor_service::Doctor;
 use evidence_service::EvidenceService;
 use key_service::KeyService;
 use model_types::{Action, KeyId, NodeId};
@@ -22,7 +26,10 @@ use telemetry::stages::{self, Stage};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::backups::new_backup_service;
 pub use self::certificates::new_certificate_service;
+pub(crate) use self::doctor::cluster_report;
+pub use self::doctor::new_doctor;
 use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
 use crate::monitor::RequestMonitor;
 use crate::node::{Node, Record, ResponseFuture};
@@ -39,23 +46,31 @@ pub struct Services {
     pub(crate) access: AccessService,
     pub(crate) approvals: approval_service::ApprovalService,
     pub(crate) cluster: OpaqueArc<ClusterServices>,
+    pub(crate) backups: OpaqueArc<BackupService>,
+    pub(crate) doctor: OpaqueArc<Doctor>,
     pub(crate) audit: AuditService,
     pub(crate) evidence: OpaqueArc<EvidenceService>,
     pub(crate) issuer_url: Option<std::sync::Arc<str>>,
     monitor: OpaqueArc<RequestMonitor>,
 }
 
+/// The services that the node creates itself, because it runs their background tasks.
+#[derive(Debug)]
+pub struct ServiceParts {
+    pub keys: KeyService,
+    pub certificates: CertificateService,
+    pub access: AccessService,
+    pub cluster: ClusterServices,
+    pub backups: ScheduledBackups,
+    pub doctor: Doctor,
+    pub audit: AuditService,
+}
+
 impl Services {
     /// Bundles the node's services. The fields are private, so protocol crates can reach the
     /// services only through the dispatcher.
-    pub fn new(
-        pipeline: &Pipeline,
-        keys: KeyService,
-        certificates: CertificateService,
-        access: AccessService,
-        cluster: ClusterServices,
-        audit: AuditService,
-    ) -> Self {
+    pub fn new(pipeline: &Pipeline, parts: ServiceParts) -> Self {
+        let ServiceParts { keys, certificates, access, cluster, backups, doctor, audit } = parts;
         Self {
             local: pipeline.local.clone(),
             requests: pipeline.requests.clone(),
@@ -68,6 +83,8 @@ impl Services {
                 pipeline.requests.clone(),
             ),
             cluster: OpaqueArc::new(cluster),
+            backups: OpaqueArc::new(backups.service().clone()),
+            doctor: OpaqueArc::new(doctor),
             evidence: OpaqueArc::new(EvidenceService::new(
                 pipeline.local.clone(),
                 pipeline.requests.clone(),

@@ -29,6 +29,8 @@ fn all() -> impl Iterator<Item = &'static dyn AnyMetric> {
         api::METRICS,
         kmip::METRICS,
         cluster_service::METRICS,
+        backup_service::METRICS,
+        doctor_service::METRICS,
         key_service::METRICS,
         pipeline::METRICS,
         gateway::METRICS,

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use access_service::messages::LoginIssuers;
-use cluster_service::{BackupStream, NodeHealth};
+use backup_service::BackupStream;
+use cluster_service::NodeHealth;
 use model_types::{Action, Lineage, Name, Namespace, NodeId, Span, TokenId};
 use pipeline::{
     Error, OperatorConsent, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
@@ -19,7 +20,7 @@ use crate::metadata::RequestMetadata;
 use crate::node::Node;
 use crate::requests::ShowPrincipalNames;
 use crate::requests::recovery::RecoverAccess;
-use crate::services::Services;
+use crate::services::{Services, cluster_report};
 
 /// The timeout for requests that arrive on the node's admin socket.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -251,11 +252,8 @@ impl Dispatcher<Services> {
         let failing_sinks = services.audit.failing_sinks().await?;
         let context = &mut request.context(Action::ShowCluster, self.node_id());
         let crl_url = services.certificates.list_base_url();
-        let value = services
-            .cluster
-            .doctor
-            .findings(context, &status.value, failing_sinks, crl_url)
-            .await?;
+        let report = cluster_report(&services.cluster, status.value).await;
+        let value = services.doctor.findings(context, report, failing_sinks, crl_url).await?;
         Ok(ReadResponse { value, index: status.index })
     }
 
@@ -271,6 +269,6 @@ impl Dispatcher<Services> {
         let recorded = self.record_served(request, &mut context).await;
         request.set_receipt(context.progress.leaf);
         recorded?;
-        Ok(self.node().cluster.backups.stream(&context, recipients, file).await?)
+        Ok(self.node().backups.stream(&context, recipients, file).await?)
     }
 }

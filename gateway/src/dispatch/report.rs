@@ -37,7 +37,7 @@ impl Dispatcher<Services> {
     ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
         request.check_action(Action::RecordReport)?;
         let writer = self.node().report_writer(reader);
-        let last_drill = self.node().cluster.backups.last_drill()?;
+        let last_drill = self.node().backups.last_drill()?;
         let cluster = ReportCluster { last_drill, ..cluster };
         let (output, parts) = writer.begin_report(period)?;
         let dispatcher = self.clone();

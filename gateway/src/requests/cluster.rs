@@ -15,7 +15,7 @@ requests! {
 
     /// Records the result of a restore drill.
     RecordDrill { result: values::DrillResult } -> ChangeResponse<values::Drill>,
-        on RequestTarget::Cluster, services.cluster.backups.record_drill(context, &request.result);
+        on RequestTarget::Cluster, services.backups.record_drill(context, &request.result);
 
     /// Asks every member to purge its copies of destroyed keys now.
     PurgeCopies {} -> ChangeResponse<()>,

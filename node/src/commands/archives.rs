@@ -10,8 +10,8 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use backup_service::AuditArchive;
 use backup_store::{Destination, Entry, decrypt};
-use cluster_service::AuditArchive;
 use crypto::backup::Identities;
 use model::{AuditHead, Records, view};
 use raft_store::LeafBatch;

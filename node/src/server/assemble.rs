@@ -7,10 +7,12 @@ use std::time::Duration;
 use access_service::AccessService;
 use audit_service::AuditService;
 use axum::Router;
+use backup_service::ScheduledBackups;
 use certificate_service::CertificateService;
 use cluster_service::{
     BootstrapPlan, CertificateNaming, ClusterServices, NewClusterOptions, Roster, SlotIdentity,
 };
+use doctor_service::Doctor;
 use gateway::{Dispatcher, Gateway, Services};
 use key_service::KeyService;
 use pipeline::{NodeInfo, Pipeline};
@@ -47,6 +49,8 @@ pub(super) struct AssembledNode {
     pub(super) access: AccessService,
     pub(super) audit: AuditService,
     pub(super) cluster: ClusterServices,
+    pub(super) backups: ScheduledBackups,
+    pub(super) doctor: Doctor,
     pub(super) gateway: Gateway<Services>,
     pub(super) router: Router,
     pub(super) peer_listener: ListenerTask,
@@ -185,16 +189,20 @@ pub(super) async fn assemble(
     let forwarder = PeerForwarder { peers, addresses: roster.clone() };
     let (span_exporter, tracer) = node.config.traces.start(&local.name).unzip();
     let monitor = gateway::RequestMonitor::new(node.config.log.slow_request, tracer);
-    let services = Services::new(
-        &pipeline,
-        keys.clone(),
-        certificates.clone(),
-        access.clone(),
-        cluster.clone(),
-        audit.clone(),
-    )
-    .with_issuer_url(node.config.api_issuer_url.as_deref())
-    .with_monitor(monitor);
+    let backups = gateway::new_backup_service(&cluster);
+    let doctor = gateway::new_doctor(&pipeline, &cluster);
+    let parts = gateway::ServiceParts {
+        keys: keys.clone(),
+        certificates: certificates.clone(),
+        access: access.clone(),
+        cluster: cluster.clone(),
+        backups: backups.clone(),
+        doctor: doctor.clone(),
+        audit: audit.clone(),
+    };
+    let services = Services::new(&pipeline, parts)
+        .with_issuer_url(node.config.api_issuer_url.as_deref())
+        .with_monitor(monitor);
     let options = gateway::GatewayOptions {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
@@ -218,6 +226,8 @@ pub(super) async fn assemble(
         access,
         audit,
         cluster,
+        backups,
+        doctor,
         gateway,
         router,
         peer_listener,

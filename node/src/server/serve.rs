@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use api::RestProtocol;
-use cluster_service::{BackupSchedule, CertificateOptions, RejoinReason};
+use backup_service::{BackupSchedule, ScheduledBackups};
+use cluster_service::{CertificateOptions, RejoinReason, Upgrade};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use gateway::http::HttpServer;
@@ -54,7 +55,7 @@ pub(super) struct RunningTasks {
     pub(super) tasks: JoinSet<()>,
     pub(super) tasks_stop: CancellationToken,
     pub(super) cluster_tasks: Vec<JoinHandle<()>>,
-    /// Signals the cluster service's background tasks to stop.
+    /// Signals the background tasks of the cluster and backup services to stop.
     pub(super) cluster_tasks_stop: watch::Sender<bool>,
 }
 
@@ -69,7 +70,15 @@ pub(super) fn serve(
     // Listen first, because the leader probes this port when a task below requests a certificate.
     let api = api.map(|port| port.listen()).transpose()?;
     let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
-    let cluster_tasks = cluster.run(&options(node, node.dir.old_replicas(local)), &stop_receiver);
+    if let Some(backup) = node.config.backup.clone() {
+        let BackupConfig { interval, destination, keep, recipients, audit, continuous } = backup;
+        let destination = destination.open();
+        let schedule =
+            BackupSchedule { interval, destination, keep, recipients, audit, continuous };
+        member.backups.configure(schedule);
+    }
+    let mut cluster_tasks =
+        cluster.run(&options(node, node.dir.old_replicas(local)), &stop_receiver);
 
     let mut tasks = JoinSet::new();
     let tasks_stop = CancellationToken::new();
@@ -113,6 +122,9 @@ pub(super) fn serve(
             cluster_tasks_stop,
         });
     };
+    let backups = run_backups(member.backups.clone(), cluster.upgrade.clone(), stop_receiver);
+    cluster_tasks.push(tokio::spawn(backups.boxed()));
+    tasks.spawn(once_migrated(member.doctor.clone().publish_metrics().boxed()));
     if node.config.bootstrap.is_some() && node.config.backup.is_some() {
         let replica = member.replica.clone();
         let task =
@@ -169,6 +181,15 @@ pub(super) fn serve(
     Ok(RunningTasks { listeners, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 
+/// Unlike the other tasks, this one is not cancelled, because it stores the last changes when it stops.
+async fn run_backups(backups: ScheduledBackups, upgrade: Upgrade, mut stop: watch::Receiver<bool>) {
+    tokio::select! {
+        _ = stop.wait_for(|stop| *stop) => return,
+        () = upgrade.wait_until_migrated() => {}
+    }
+    backups.run(stop).await;
+}
+
 /// This very program, even if an upgrade has replaced its file.
 fn signing_helper() -> HelperCommand {
     HelperCommand { program: "/proc/self/exe".into(), arguments: &["hsm", "serve-signing-token"] }
@@ -180,13 +201,7 @@ fn options(node: &NodeContext, old_data: Vec<std::path::PathBuf>) -> cluster_ser
         .tls
         .is_none()
         .then(|| CertificateOptions { current_pem: certificate::load_saved(node) });
-    let schedule = node.config.backup.clone().map(|backup| {
-        let BackupConfig { interval, destination, keep, recipients, audit, continuous } = backup;
-        let destination = destination.open();
-        BackupSchedule { interval, destination, keep, recipients, audit, continuous }
-    });
     cluster_service::TaskOptions {
-        schedule,
         old_data,
         election_max: node.config.raft.election_max,
         certificate,

@@ -14,6 +14,7 @@
 mod chain;
 mod destination;
 mod increment;
+pub mod messages;
 mod names;
 mod restore;
 mod retention;

@@ -1,7 +1,9 @@
-//! The messages with which members coordinate scheduled and continuous backup.
+//! The messages with which members coordinate scheduled and continuous backup, and report on it.
+//!
+//! The cluster service carries them between nodes, and its golden file pins their encoding.
 
 use model::{ChainHead, ChainRecord};
-use model_types::Time;
+use model_types::{NodeId, Span, Time};
 use serde::{Deserialize, Serialize};
 
 /// A backup that was written and then verified by reading it back.
@@ -14,18 +16,18 @@ pub struct VerifiedBackup {
 
 /// The status of one member's scheduled backups.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-pub(crate) struct BackupStatus {
+pub struct BackupStatus {
     /// The backup interval, or `None` if the member has no backup schedule.
-    pub(crate) interval_ms: Option<u64>,
-    pub(crate) running: bool,
-    pub(crate) last: Option<VerifiedBackup>,
+    pub interval_ms: Option<u64>,
+    pub running: bool,
+    pub last: Option<VerifiedBackup>,
     /// The time and error message of the last backup attempt, if it failed.
-    pub(crate) failed: Option<(Time, String)>,
+    pub failed: Option<(Time, String)>,
 }
 
 /// Requests about the chain of increments.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum ChainRpc {
+pub enum ChainRpc {
     /// Requests the receiver's [`ChainStatus`].
     Status,
     /// Asks whether the receiver finds the current chain in its destination.
@@ -43,48 +45,95 @@ pub(crate) enum ChainRpc {
     Shares(ChainBase),
 }
 
+/// The response to a [`ChainRpc`]. It is sent as the bare value, whose type the requester knows.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum ChainResponse {
+    Done,
+    Status(ChainStatus),
+    /// `None` if the member writes no increments.
+    SeesChain(Option<bool>),
+    Shares(bool),
+}
+
 /// The full backup that starts a chain.
-#[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct ChainBase {
-    pub(crate) file: String,
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct ChainBase {
+    pub file: String,
     /// See [`ChainRecord::recipients`].
-    pub(crate) recipients: [u8; 32],
+    pub recipients: [u8; 32],
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) enum ChainReport {
+pub enum ChainReport {
     Begun(Box<ChainRecord>),
     Stored(ChainHead),
 }
 
 /// The status of one member's destination and increments.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(crate) struct ChainStatus {
+pub struct ChainStatus {
     /// Whether the member is configured to write increments.
-    pub(crate) is_continuous: bool,
-    pub(crate) destination: Option<String>,
-    pub(crate) is_bucket: bool,
-    pub(crate) failure: Option<WriterFailure>,
+    pub is_continuous: bool,
+    pub destination: Option<String>,
+    pub is_bucket: bool,
+    pub failure: Option<WriterFailure>,
     /// The time and error message of the last attempt to start a chain, if it failed.
-    pub(crate) start_failure: Option<(Time, String)>,
+    pub start_failure: Option<(Time, String)>,
     /// The number of other clusters' backups in the member's folder.
-    pub(crate) foreign_count: u64,
+    pub foreign_count: u64,
     /// The first of their names.
-    pub(crate) foreign_names: Vec<String>,
+    pub foreign_names: Vec<String>,
 }
 
 /// Why a chain's writer cannot extend it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct WriterFailure {
+pub struct WriterFailure {
     /// Identifies the chain.
-    pub(crate) base_index: u64,
-    pub(crate) reason: String,
-    pub(crate) needs_new_chain: bool,
+    pub base_index: u64,
+    pub reason: String,
+    pub needs_new_chain: bool,
+}
+
+/// The status of scheduled backups across the cluster.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct BackupView {
+    pub last: Option<(NodeId, VerifiedBackup)>,
+    pub running: Option<NodeId>,
+    /// The most recent failure, unless a backup has succeeded since.
+    pub failed: Option<(NodeId, String)>,
+    /// `None` if increments are neither configured nor required.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<ContinuousView>,
+    /// For each node whose folder has backups of a predecessor or successor of this cluster, their
+    /// number and the first names. Retention never deletes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub foreign_backups: Vec<(NodeId, u64, Vec<String>)>,
+}
+
+/// How far the continuous backup is complete.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct ContinuousView {
+    /// The last log index that is stored.
+    pub index: u64,
+    /// The replicated clock at `index`, or `None` before the first chain.
+    pub complete_at: Option<Time>,
+    /// The age of the oldest change to keys or access that is not stored, or zero.
+    pub lag: Span,
+    /// Whether a registered recovery kit opens the newest stored state.
+    pub is_recoverable: bool,
+    pub writer: Option<NodeId>,
+    /// The writer's folder or bucket, or `None` if no responding node can write increments.
+    pub destination: Option<String>,
+    pub is_bucket: bool,
+    /// The number of increments in the current chain.
+    pub increments: u64,
+    pub failure: Option<String>,
 }
 
 impl ChainStatus {
     /// Returns the member's failure, unless it concerns an older chain than that of `head`.
-    pub(crate) fn failure_of(&self, head: &ChainHead) -> Option<&WriterFailure> {
+    pub fn failure_of(&self, head: &ChainHead) -> Option<&WriterFailure> {
         self.failure.as_ref().filter(|failure| failure.base_index == head.base_index)
     }
 }

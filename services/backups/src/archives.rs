@@ -47,7 +47,7 @@ impl AuditArchive {
 
 /// Writes the audit log segments that are not archived yet, newest first. A segment missing on this
 /// node does not block the others. `write` stores a range of leaves at a path.
-pub(super) fn archive(
+pub(crate) fn archive(
     destination: &Destination,
     log: &AuditFiles,
     cluster: ClusterId,

@@ -33,14 +33,14 @@ pub struct BackupSchedule {
 
 impl BackupSchedule {
     /// Identifies the set of recipients, in whatever order they are configured.
-    pub(super) fn recipients_hash(&self) -> [u8; 32] {
+    pub(crate) fn recipients_hash(&self) -> [u8; 32] {
         let recipients: BTreeSet<_> = self.recipients.iter().map(ToString::to_string).collect();
         crypto::sha256(String::from_iter(recipients).as_bytes())
     }
 
     /// Like [`Self::run_blocking`], but stops waiting for a folder that hangs. The work may still
     /// finish later. Requests to a bucket have their own timeouts.
-    pub(super) async fn run_with_timeout<T: Send + 'static>(
+    pub(crate) async fn run_with_timeout<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
@@ -52,7 +52,7 @@ impl BackupSchedule {
 
     /// Runs I/O on a blocking thread, so that a destination that hangs delays no other task. An
     /// error names the destination.
-    pub(super) async fn run_blocking<T: Send + 'static>(
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {

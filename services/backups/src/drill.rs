@@ -7,7 +7,7 @@ use model_types::{ClusterId, KitId, Lineage};
 use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
 use values::{Drill, DrillResult};
 
-use super::BackupService;
+use crate::stream::BackupService;
 
 impl BackupService {
     /// Writes a drill's result, also a failed one, to the state and the audit log.

@@ -3,11 +3,10 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use backup_store::messages::{BackupStatus, ChainStatus};
 use model::ChainHead;
 use model_types::{NodeId, Time};
 use tokio::time::Instant;
-
-use crate::protocol::{BackupStatus, ChainStatus};
 
 /// A failed backup is retried after a tenth of the backup interval, capped at this delay.
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(10);
@@ -24,7 +23,7 @@ const FAILURE_DOUBLINGS_MAX: u32 = 3;
 const STATE_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Selects the node that should take a backup now, or `None` if no backup is due.
-pub(super) fn select_backup_node(
+pub(crate) fn select_backup_node(
     now: Time,
     leader: NodeId,
     statuses: &[(NodeId, BackupStatus)],
@@ -57,7 +56,7 @@ pub(super) fn select_backup_node(
 }
 
 /// Whether the chain has become slow to restore, or its writer cannot extend it.
-pub(super) fn needs_new_chain(
+pub(crate) fn needs_new_chain(
     head: &ChainHead,
     base_bytes: u64,
     statuses: &[(NodeId, ChainStatus)],
@@ -72,7 +71,7 @@ pub(super) fn needs_new_chain(
 }
 
 /// Selects the node that starts a new chain. Nodes that keep failing take turns.
-pub(super) fn select_chain_node(
+pub(crate) fn select_chain_node(
     leader: NodeId,
     newest_backup_by: Option<NodeId>,
     statuses: &[(NodeId, ChainStatus)],
@@ -94,7 +93,7 @@ pub(super) fn select_chain_node(
 /// Paces the full backups outside the schedule. While their chains do not last, the delay doubles,
 /// so that they do not fill the destination.
 #[derive(Debug, Default)]
-pub(super) struct ChainBackoff {
+pub(crate) struct ChainBackoff {
     /// The earliest time for the next attempt, and the newest backup's index before the last one.
     last: Option<(Instant, u64)>,
     doublings: u32,
@@ -102,7 +101,7 @@ pub(super) struct ChainBackoff {
 
 impl ChainBackoff {
     /// Whether an attempt may start now. If so, it counts as started.
-    pub(super) fn allows(&mut self, now: Instant, newest_index: u64, state_bytes: u64) -> bool {
+    pub(crate) fn allows(&mut self, now: Instant, newest_index: u64, state_bytes: u64) -> bool {
         match self.last {
             Some((next, _)) if now < next => return false,
             // No attempt was needed for a while, so the last chain has lasted.
@@ -120,9 +119,10 @@ impl ChainBackoff {
 
 #[cfg(test)]
 mod tests {
+    use backup_store::messages::{VerifiedBackup, WriterFailure};
+
     use super::*;
-    use crate::backup::BackupView;
-    use crate::protocol::{VerifiedBackup, WriterFailure};
+    use crate::view::backup_view;
 
     const HOUR: u64 = 3_600_000;
 
@@ -190,8 +190,8 @@ mod tests {
             Some(NodeId(2)),
             "another node must retry"
         );
-        assert_eq!(BackupView::new(&failed).failed.map(|(node, _)| node), Some(NodeId(3)));
-        assert_eq!(BackupView::new(&failed).last.map(|(node, _)| node), Some(NodeId(3)));
+        assert_eq!(backup_view(&failed).failed.map(|(node, _)| node), Some(NodeId(3)));
+        assert_eq!(backup_view(&failed).last.map(|(node, _)| node), Some(NodeId(3)));
     }
 
     #[test]

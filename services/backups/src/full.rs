@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup_store::messages::VerifiedBackup;
 use backup_store::{BackupName, ChainName, Fill, Retention};
 use crypto::backup::EncryptingWriter;
 use model::{BackupRecord, view};
@@ -18,36 +19,34 @@ use raft_store::archive;
 use raft_store::backup::SnapshotExport;
 use tokio::time::Instant;
 
-use super::config::BackupSchedule;
-use super::increments::IncrementWriter;
-use super::inventory::Inventory;
-use super::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
-use super::{archives, recorder};
+use crate::config::BackupSchedule;
+use crate::increments::IncrementWriter;
+use crate::inventory::Inventory;
 use crate::metrics::BACKUP_SECONDS;
-use crate::protocol::VerifiedBackup;
-use crate::status::condition::WarningKind;
+use crate::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
+use crate::{archives, recorder};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a node needs to write a scheduled backup.
 #[derive(Clone, Debug)]
-pub(super) struct FullBackupWriter {
-    pub(super) service: BackupService,
-    pub(super) schedule: Arc<BackupSchedule>,
+pub(crate) struct FullBackupWriter {
+    pub(crate) service: BackupService,
+    pub(crate) schedule: Arc<BackupSchedule>,
     /// `None` unless the backup is continuous.
-    pub(super) increments: Option<Arc<IncrementWriter>>,
+    pub(crate) increments: Option<Arc<IncrementWriter>>,
 }
 
 impl FullBackupWriter {
     /// Returns the stored backup, and the outcome of starting its chain and applying the retention.
-    pub(super) async fn write(&self) -> Result<(VerifiedBackup, Result<(), Error>), Error> {
-        let BackupService { handles, peer_client, recorder, .. } = &self.service;
+    pub(crate) async fn write(&self) -> Result<(VerifiedBackup, Result<(), Error>), Error> {
+        let BackupService { handles, recorder, .. } = &self.service;
         self.service.check_not_diverged()?;
         let _running = self.service.begin()?;
         let started_at = Instant::now();
         // A snapshot is expensive, so first make sure that the destination responds.
         self.schedule.run_with_timeout(|schedule| schedule.destination.list("", None)).await?;
-        peer_client.catch_up(started_at + CATCH_UP_TIMEOUT).await?;
+        handles.cluster.catch_up(started_at + CATCH_UP_TIMEOUT).await?;
         // Increments can follow only a backup that contains their secret.
         let progress = handles.local.read(|view| view::backup_progress(view))?;
         let increments = self.increments.as_ref().filter(|_| progress.is_some());
@@ -91,11 +90,11 @@ impl FullBackupWriter {
         cluster: ClusterId,
         export: SnapshotExport,
     ) -> io::Result<u64> {
-        let BackupService { handles, condition, .. } = &self.service;
+        let handles = &self.service.handles;
         let BackupSchedule { destination, recipients, audit, .. } = &*self.schedule;
         let write = |path: &str, fill: Fill<'_>| {
             let encrypt = |target: &mut dyn Write| {
-                let target = CancellableWriter { target, stop: &|| condition.is_draining() };
+                let target = CancellableWriter { target, stop: &|| handles.cluster.is_draining() };
                 let mut target =
                     EncryptingWriter::start_labelled(recipients, Some(cluster), target)?;
                 fill(&mut target)?;
@@ -121,7 +120,7 @@ impl FullBackupWriter {
                     write(path, Box::new(|mut target| archive::write(&files, leaves, &mut target)))
                 },
             );
-            condition.warnings().report(WarningKind::BackupAudit, archived);
+            handles.cluster.report_audit_archive(archived);
         }
         write(&name.to_string(), Box::new(|mut target| export.copy_to(&mut target).map(drop)))
     }

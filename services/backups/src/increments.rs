@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use backup_store::messages::{ChainBase, ChainReport, WriterFailure};
 use backup_store::{BackupName, ChainName, Increment, base_hash, is_chain_stored};
 use futures_util::future::join_all;
 use model::{BackupProgress, ChainHead, ChainRecord, Change, Member, Receipt, Records, view};
@@ -22,11 +23,10 @@ use pipeline::{Error, Subscriber};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::config::BackupSchedule;
-use super::stream::BackupService;
-use crate::lock::lock;
+use crate::config::BackupSchedule;
+use crate::lock;
 use crate::metrics::BACKUP_INCREMENTS;
-use crate::protocol::{ChainBase, ChainReport, ChainRpc, PeerRpc, WriterFailure};
+use crate::stream::BackupService;
 
 /// How long a new chain may take to replace the old one. It allows for an election.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -36,7 +36,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Writes this node's increments.
 #[derive(Debug)]
-pub(super) struct IncrementWriter {
+pub(crate) struct IncrementWriter {
     service: BackupService,
     schedule: Arc<BackupSchedule>,
     recipients_hash: [u8; 32],
@@ -51,13 +51,13 @@ pub(super) struct IncrementWriter {
 }
 
 /// Keeps the journal from being trimmed until it is dropped.
-pub(super) struct JournalHold<'a>(&'a AtomicU64);
+pub(crate) struct JournalHold<'a>(&'a AtomicU64);
 
 /// The newest chain, as the replicated state records it.
 #[derive(Debug)]
-pub(super) struct CurrentChain {
-    pub(super) record: ChainRecord,
-    pub(super) head: ChainHead,
+pub(crate) struct CurrentChain {
+    pub(crate) record: ChainRecord,
+    pub(crate) head: ChainHead,
     progress: BackupProgress,
     /// The number of audit records now.
     audit_size: u64,
@@ -67,7 +67,7 @@ pub(super) struct CurrentChain {
 struct Waker(Notify);
 
 impl IncrementWriter {
-    pub(super) fn new(service: BackupService, schedule: Arc<BackupSchedule>) -> Self {
+    pub(crate) fn new(service: BackupService, schedule: Arc<BackupSchedule>) -> Self {
         let wake = Arc::<Waker>::default();
         service.handles.replica.begin_journal();
         service.handles.local.subscribe(wake.clone());
@@ -84,25 +84,25 @@ impl IncrementWriter {
     }
 
     /// Returns why this node could not extend the chain when it last tried.
-    pub(super) fn failure(&self) -> Option<WriterFailure> {
+    pub(crate) fn failure(&self) -> Option<WriterFailure> {
         lock(&self.failure).clone()
     }
 
     /// Asks for an increment that reaches `index`, even if nothing important has changed.
-    pub(super) fn request_increment(&self, index: u64) {
+    pub(crate) fn request_increment(&self, index: u64) {
         let applied = self.service.handles.replica.applied_index();
         self.requested_index.fetch_max(index.min(applied), Ordering::Relaxed);
         self.wake.0.notify_one();
     }
 
     /// Makes `leader` the writer after the increment that is under way.
-    pub(super) fn hand_over(&self, leader: NodeId) {
+    pub(crate) fn hand_over(&self, leader: NodeId) {
         *lock(&self.successor) = Some(leader);
         self.wake.0.notify_one();
     }
 
     /// Keeps all changes from now on. Call this before taking the snapshot for a new chain.
-    pub(super) fn hold_journal(&self) -> JournalHold<'_> {
+    pub(crate) fn hold_journal(&self) -> JournalHold<'_> {
         let applied = self.service.handles.replica.applied_index();
         self.held_from.store(applied, Ordering::SeqCst);
         JournalHold(&self.held_from)
@@ -110,7 +110,7 @@ impl IncrementWriter {
 
     /// Makes a stored full backup the start of the current chain, and waits until the chain has
     /// caught up with the old one.
-    pub(super) async fn begin_chain(
+    pub(crate) async fn begin_chain(
         &self,
         name: ChainName,
         base_bytes: u64,
@@ -163,7 +163,7 @@ impl IncrementWriter {
         let mut voters = local.read(|view| view::present_members(view))?;
         voters.retain(|member| member.has_vote() && member.role.may_lead());
         let new = ChainBase { file: base.to_string(), recipients: self.recipients_hash };
-        let with_new = self.voters_sharing(&voters, new).await;
+        let with_new = self.voters_sharing(&voters, &new).await;
         if with_new.len() * 2 > voters.len() {
             return Ok(());
         }
@@ -172,7 +172,7 @@ impl IncrementWriter {
             let file = chain_name(&record)?.base.to_string();
             let current = ChainBase { file, recipients: record.recipients };
             if self.shares(&current).await
-                && self.voters_sharing(&voters, current).await.is_subset(&with_new)
+                && self.voters_sharing(&voters, &current).await.is_subset(&with_new)
             {
                 return Ok(());
             }
@@ -188,14 +188,14 @@ impl IncrementWriter {
     }
 
     /// Returns the voters that [share](Self::shares) a full backup, which this node is known to do.
-    async fn voters_sharing(&self, voters: &[Member], base: ChainBase) -> BTreeSet<NodeId> {
-        let BackupService { handles, peer_client, .. } = &self.service;
-        let request = &PeerRpc::Chain(ChainRpc::Shares(base));
+    async fn voters_sharing(&self, voters: &[Member], base: &ChainBase) -> BTreeSet<NodeId> {
+        let handles = &self.service.handles;
         let mut responses = Vec::new();
         for &Member { node, .. } in voters {
             responses.push(async move {
                 let is_own = node == handles.local.node_id();
-                (is_own || peer_client.rpc::<bool>(node, request).await == Ok(true)).then_some(node)
+                (is_own || handles.cluster.shares(node, base.clone()).await == Ok(true))
+                    .then_some(node)
             });
         }
         join_all(responses).await.into_iter().flatten().collect()
@@ -203,7 +203,7 @@ impl IncrementWriter {
 
     /// Whether this node has the same recipients, and finds the full backup in its destination. An
     /// error counts as `false`.
-    pub(super) async fn shares(&self, base: &ChainBase) -> bool {
+    pub(crate) async fn shares(&self, base: &ChainBase) -> bool {
         if base.recipients != self.recipients_hash {
             return false;
         }
@@ -216,7 +216,7 @@ impl IncrementWriter {
 
     /// On the writer, stores the last changes before the node stops. The increment is not recorded,
     /// because the cluster may have no quorum any more.
-    pub(super) async fn flush(&self) -> Result<(), Error> {
+    pub(crate) async fn flush(&self) -> Result<(), Error> {
         if let Some(CurrentChain { record, head, progress, .. }) = self.current()?
             && head.writer == self.service.handles.local.node_id()
             && progress.last_change > head.index
@@ -229,7 +229,7 @@ impl IncrementWriter {
     }
 
     /// Whether this node's destination has the whole current chain.
-    pub(super) async fn sees_current_chain(&self) -> Result<bool, Error> {
+    pub(crate) async fn sees_current_chain(&self) -> Result<bool, Error> {
         match self.current()? {
             Some(chain) if chain.record.recipients != self.recipients_hash => {
                 Err(Error::Internal("its recipients differ from those of the newest backup".into()))
@@ -310,7 +310,7 @@ impl IncrementWriter {
 }
 
 impl CurrentChain {
-    pub(super) fn read(records: &dyn Records) -> Result<Option<Self>, Error> {
+    pub(crate) fn read(records: &dyn Records) -> Result<Option<Self>, Error> {
         let Some(progress) = view::backup_progress(records)? else { return Ok(None) };
         let Some((head, cluster)) = progress.head.zip(view::cluster(records)?) else {
             return Ok(None);

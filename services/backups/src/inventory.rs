@@ -6,31 +6,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use backup_store::messages::VerifiedBackup;
 use backup_store::{BackupName, ChainName, Destination};
 use crypto::backup::cluster_label;
 use model_types::ClusterId;
 
-use super::recorder::BackupRecorder;
-use crate::protocol::VerifiedBackup;
+use crate::recorder::BackupRecorder;
 
 /// The backups of this cluster's lineage in a destination.
 #[derive(Debug)]
-pub(super) struct Inventory {
+pub(crate) struct Inventory {
     cluster: ClusterId,
-    pub(super) backups: Vec<StoredBackup>,
+    pub(crate) backups: Vec<StoredBackup>,
     chains: Vec<ChainName>,
 }
 
 #[derive(Debug)]
-pub(super) struct StoredBackup {
-    pub(super) name: BackupName,
-    pub(super) file: VerifiedBackup,
+pub(crate) struct StoredBackup {
+    pub(crate) name: BackupName,
+    pub(crate) file: VerifiedBackup,
     /// `None` if nothing shows which cluster made the backup.
-    pub(super) cluster: Option<ClusterId>,
+    pub(crate) cluster: Option<ClusterId>,
 }
 
 impl Inventory {
-    pub(super) fn read(destination: &Destination, recorder: &BackupRecorder) -> io::Result<Self> {
+    pub(crate) fn read(destination: &Destination, recorder: &BackupRecorder) -> io::Result<Self> {
         let cluster = recorder.cluster().map_err(io::Error::other)?;
         let entries = destination.list("", None)?;
         let chains: Vec<_> =
@@ -59,17 +59,17 @@ impl Inventory {
         Ok(Self { cluster, backups, chains })
     }
 
-    pub(super) fn own(&self) -> impl Iterator<Item = &StoredBackup> {
+    pub(crate) fn own(&self) -> impl Iterator<Item = &StoredBackup> {
         self.backups.iter().filter(|backup| backup.cluster == Some(self.cluster))
     }
 
-    pub(super) fn foreign(&self) -> impl Iterator<Item = &StoredBackup> {
+    pub(crate) fn foreign(&self) -> impl Iterator<Item = &StoredBackup> {
         self.backups.iter().filter(|backup| backup.cluster != Some(self.cluster))
     }
 
     /// Deletes these full backups. Then deletes this cluster's increments that have no full backup,
     /// unless their chain starts at the log index `newest` or later.
-    pub(super) fn delete(
+    pub(crate) fn delete(
         &self,
         destination: &Destination,
         expired: &[BackupName],

@@ -1,22 +1,32 @@
 //! Backups: streamed to a caller, or written to a folder or a bucket as full backups and increments.
+#![forbid(unsafe_code)]
 
 mod archives;
 mod config;
 mod drill;
 mod due;
 mod full;
+mod handles;
 mod increments;
 mod inventory;
 mod member;
+mod metrics;
 mod recorder;
 mod schedule;
 mod stream;
 mod view;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use archives::AuditArchive;
 pub use config::BackupSchedule;
-pub(crate) use member::BackupReason;
-pub(crate) use recorder::BackupRecorder;
-pub(crate) use schedule::ScheduledBackups;
+pub use handles::{BackupHandles, ClusterAccess};
+pub use member::BackupReason;
+pub use metrics::METRICS;
+pub use schedule::ScheduledBackups;
 pub use stream::{BackupService, BackupStream};
-pub use view::{BackupView, ContinuousView};
+
+/// Ignores poisoning. The guarded values are replaced whole, so a panic cannot leave one half updated.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -4,20 +4,19 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use backup_store::messages::{BackupStatus, ChainStatus, VerifiedBackup};
 use model_types::ClusterId;
 use pipeline::Error;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::config::BackupSchedule;
-use super::full::FullBackupWriter;
-use super::increments::IncrementWriter;
-use super::inventory::Inventory;
-use super::stream::BackupService;
-use crate::lock::lock;
+use crate::config::BackupSchedule;
+use crate::full::FullBackupWriter;
+use crate::increments::IncrementWriter;
+use crate::inventory::Inventory;
+use crate::lock;
 use crate::metrics::{BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED};
-use crate::protocol::{BackupStatus, ChainStatus, VerifiedBackup};
-use crate::status::condition::WarningKind;
+use crate::stream::BackupService;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many backups of other clusters the status names.
@@ -27,14 +26,14 @@ const UNKNOWN_CLUSTER: ClusterId = ClusterId([0; 16]);
 
 /// Why the leader asks for a full backup.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum BackupReason {
+pub enum BackupReason {
     Schedule,
     NewChain,
 }
 
 /// The backups of a node that has a backup schedule.
 #[derive(Debug)]
-pub(super) struct MemberBackups {
+pub(crate) struct MemberBackups {
     writer: FullBackupWriter,
     status: Mutex<BackupStatus>,
     chain_status: Mutex<ChainStatus>,
@@ -42,7 +41,7 @@ pub(super) struct MemberBackups {
 }
 
 impl MemberBackups {
-    pub(super) fn new(service: BackupService, schedule: BackupSchedule) -> Self {
+    pub(crate) fn new(service: BackupService, schedule: BackupSchedule) -> Self {
         BACKUP_INTERVAL.set(schedule.interval.as_secs_f64());
         publish_metric(None);
         let status = BackupStatus {
@@ -76,21 +75,21 @@ impl MemberBackups {
         member
     }
 
-    pub(super) fn increments(&self) -> Option<&IncrementWriter> {
+    pub(crate) fn increments(&self) -> Option<&IncrementWriter> {
         self.writer.increments.as_deref()
     }
 
-    pub(super) fn status(&self) -> BackupStatus {
+    pub(crate) fn status(&self) -> BackupStatus {
         lock(&self.status).clone()
     }
 
-    pub(super) fn chain_status(&self) -> ChainStatus {
+    pub(crate) fn chain_status(&self) -> ChainStatus {
         let failure = self.increments().and_then(IncrementWriter::failure);
         ChainStatus { failure, ..lock(&self.chain_status).clone() }
     }
 
     /// Runs this member's background tasks.
-    pub(super) async fn run(&self) {
+    pub(crate) async fn run(&self) {
         let increments = async {
             if let Some(writer) = self.increments() {
                 writer.run().await;
@@ -125,10 +124,7 @@ impl MemberBackups {
         loop {
             let listing =
                 schedule.run_blocking(|schedule| schedule.destination.list("", None)).await;
-            service
-                .condition
-                .warnings()
-                .report(WarningKind::BackupFolder, listing.as_ref().map(drop));
+            service.handles.cluster.report_folder(listing.as_ref().map(drop));
             if let Some(listing) = listing.ok().filter(|listing| known.as_ref() != Some(listing))
                 && let Ok(inventory) = self.inventory().await
             {
@@ -162,7 +158,7 @@ impl MemberBackups {
     }
 
     /// Starts a full backup, without waiting for it to finish.
-    pub(super) fn begin(self: Arc<Self>, reason: BackupReason) -> Result<(), Error> {
+    pub(crate) fn begin(self: Arc<Self>, reason: BackupReason) -> Result<(), Error> {
         if std::mem::replace(&mut lock(&self.status).running, true) {
             return Err(Error::WrongState("a backup is already running".into()));
         }

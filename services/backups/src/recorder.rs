@@ -5,10 +5,11 @@
 //! their destination.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use backup_store::BackupName;
+use backup_store::messages::{ChainReport, ChainRpc, VerifiedBackup};
 use model::{
     BackupContents, BackupKind, BackupRecord, RecordBackup, RecordBackupChain,
     RecordBackupProgress, Reject, SuccessionCause, view,
@@ -19,12 +20,12 @@ use raft_store::backup::SnapshotExport;
 use tokio::time::{Instant, timeout};
 
 use crate::handles::Handles;
-use crate::lock::lock;
-use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
-use crate::protocol::{ChainReport, ChainRpc, PeerRpc, VerifiedBackup};
+use crate::lock;
 
 /// How long a backup waits for its record to commit.
 const COMMIT_WAIT: Duration = Duration::from_secs(2);
+/// How long the leader waits for a change to commit.
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const PENDING_MAX: usize = 10_000;
 
@@ -32,23 +33,22 @@ const PENDING_MAX: usize = 10_000;
 #[derive(Debug)]
 pub(crate) struct BackupRecorder {
     handles: Handles,
-    peer_client: PeerClient,
     pending: Mutex<VecDeque<BackupRecord>>,
 }
 
 impl BackupRecorder {
-    pub(super) fn new(handles: Handles, peer_client: PeerClient) -> Self {
-        Self { handles, peer_client, pending: Mutex::default() }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles, pending: Mutex::default() }
     }
 
     /// Commits a record, or leaves it to the background task if that fails or takes long.
-    pub(super) async fn record(&self, backup: BackupRecord) {
+    pub(crate) async fn record(&self, backup: BackupRecord) {
         if !matches!(timeout(COMMIT_WAIT, self.send(&backup)).await, Ok(Ok(()))) {
             self.enqueue(backup);
         }
     }
 
-    pub(super) fn enqueue(&self, backup: BackupRecord) {
+    pub(crate) fn enqueue(&self, backup: BackupRecord) {
         if self.handles.local.read(|view| view::knows_backup(view, &backup)).unwrap_or(false) {
             return;
         }
@@ -69,7 +69,7 @@ impl BackupRecorder {
     }
 
     /// Background task that sends the pending records, oldest first.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(&self) {
         if let Err(error) = self.enqueue_restored() {
             tracing::warn!(%error, "cannot record the backup that this cluster was restored from");
         }
@@ -100,11 +100,9 @@ impl BackupRecorder {
         if local.read(|view| view::knows_backup(view, backup))? {
             return Ok(());
         }
-        match self.peer_client.leader()? {
-            LeaderLocation::Local => self.commit(local.node_id(), backup.clone()).await,
-            LeaderLocation::Remote(leader) => {
-                self.peer_client.rpc(leader, &PeerRpc::RecordBackup(Box::new(backup.clone()))).await
-            }
+        match self.handles.cluster.leader()? {
+            leader if leader == local.node_id() => self.commit(leader, backup.clone()).await,
+            leader => self.handles.cluster.record_backup(leader, backup.clone()).await,
         }
     }
 
@@ -113,14 +111,14 @@ impl BackupRecorder {
         let member = self.handles.local.read(|view| view::member(view, node))?;
         let node_name = member.ok_or(Error::Forbidden)?.name;
         let change = RecordBackup(BackupRecord { node, node_name, ..backup });
-        match self.handles.system.propose(change, Instant::now() + LEADER_RPC_TIMEOUT).await? {
+        match self.handles.system.propose(change, Instant::now() + COMMIT_TIMEOUT).await? {
             Ok(()) | Err(Reject::AlreadyExists(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
         }
     }
 
     /// Describes a download that starts now.
-    pub(super) fn describe_download(
+    pub(crate) fn describe_download(
         &self,
         id: [u8; 16],
         index: u64,
@@ -131,7 +129,7 @@ impl BackupRecorder {
 
     /// Describes a scheduled backup by its file name alone, so that all nodes that share a
     /// destination give it the same id.
-    pub(super) fn describe_file(&self, file: &VerifiedBackup, cluster: ClusterId) -> BackupRecord {
+    pub(crate) fn describe_file(&self, file: &VerifiedBackup, cluster: ClusterId) -> BackupRecord {
         let name = BackupName::new(self.lineage(), file.at, file.index).to_string();
         let digest = crypto::sha256(name.as_bytes());
         let id = std::array::from_fn(|at| digest[at]);
@@ -140,7 +138,7 @@ impl BackupRecorder {
     }
 
     /// Returns the cluster that made a scheduled backup, if the backup is recorded.
-    pub(super) fn recorded_cluster(
+    pub(crate) fn recorded_cluster(
         &self,
         file: &VerifiedBackup,
     ) -> Result<Option<ClusterId>, Error> {
@@ -150,7 +148,7 @@ impl BackupRecorder {
     }
 
     /// Infers the cluster of a scheduled backup from before release 0.5, whose file names none.
-    pub(super) fn infer_cluster(&self, file: &VerifiedBackup) -> Result<Option<ClusterId>, Error> {
+    pub(crate) fn infer_cluster(&self, file: &VerifiedBackup) -> Result<Option<ClusterId>, Error> {
         if let Some(cluster) = self.recorded_cluster(file)? {
             return Ok(Some(cluster));
         }
@@ -165,20 +163,22 @@ impl BackupRecorder {
     }
 
     /// Commits a report about a chain, and waits until this node has applied it.
-    pub(super) async fn report_chain(&self, report: ChainReport) -> Result<(), Error> {
-        let LeaderLocation::Remote(leader) = self.peer_client.leader()? else {
+    pub(crate) async fn report_chain(&self, report: ChainReport) -> Result<(), Error> {
+        let cluster = &self.handles.cluster;
+        let leader = cluster.leader()?;
+        if leader == self.handles.local.node_id() {
             return self.commit_chain(report).await;
-        };
+        }
         let send = async {
-            self.peer_client.rpc::<()>(leader, &PeerRpc::Chain(ChainRpc::Report(report))).await?;
-            self.peer_client.catch_up(Instant::now() + COMMIT_WAIT).await
+            cluster.send(leader, ChainRpc::Report(report)).await?;
+            cluster.catch_up(Instant::now() + COMMIT_WAIT).await
         };
         timeout(COMMIT_WAIT, send).await.unwrap_or(Err(Error::OutcomeUnknown))
     }
 
     /// On the leader, commits a report about a chain. A repeated or outdated report is not an error,
     /// because its sender next reads from the state how to continue.
-    pub(super) async fn commit_chain(&self, report: ChainReport) -> Result<(), Error> {
+    pub(crate) async fn commit_chain(&self, report: ChainReport) -> Result<(), Error> {
         let system = &self.handles.system;
         let deadline = Instant::now() + COMMIT_WAIT;
         let outcome = match report {
@@ -208,11 +208,11 @@ impl BackupRecorder {
         BackupRecord { id, kind, cluster, index, at, node, node_name, file: None, contents: None }
     }
 
-    pub(super) fn lineage(&self) -> Lineage {
+    pub(crate) fn lineage(&self) -> Lineage {
         self.handles.local.lineage()
     }
 
-    pub(super) fn cluster(&self) -> Result<ClusterId, Error> {
+    pub(crate) fn cluster(&self) -> Result<ClusterId, Error> {
         let cluster = self.handles.local.read(|view| view::cluster(view))?;
         Ok(cluster.ok_or(Reject::Uninitialised)?.id)
     }
@@ -220,7 +220,7 @@ impl BackupRecorder {
 
 /// Reads the covering kits from the snapshot itself, because the state may have moved on. If the
 /// snapshot is unreadable, copying it reports the error.
-pub(super) async fn contents(export: &SnapshotExport) -> Option<BackupContents> {
+pub(crate) async fn contents(export: &SnapshotExport) -> Option<BackupContents> {
     let records = export.records().ok()?;
     let kits =
         tokio::task::spawn_blocking(move || view::covering_kits(&records)).await.ok()?.ok()?;

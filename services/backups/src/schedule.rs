@@ -7,27 +7,24 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::{BackupProgress, BeginContinuousBackup, IncrementSecret, view};
+use backup_store::messages::{
+    BackupStatus, BackupView, ChainResponse, ChainRpc, ChainStatus, VerifiedBackup,
+};
+use model::{BackupProgress, BackupRecord, BeginContinuousBackup, IncrementSecret, view};
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::config::BackupSchedule;
-use super::due::{ChainBackoff, needs_new_chain, select_backup_node, select_chain_node};
-use super::increments::{CurrentChain, IncrementWriter};
-use super::member::{BackupReason, MemberBackups};
-use super::stream::BackupService;
-use super::view::{BackupView, ContinuousView, lag};
-use crate::cluster::until_stopped;
-use crate::divergence::DivergedMembers;
+use crate::config::BackupSchedule;
+use crate::due::{ChainBackoff, needs_new_chain, select_backup_node, select_chain_node};
+use crate::handles::BackupHandles;
+use crate::increments::{CurrentChain, IncrementWriter};
+use crate::member::{BackupReason, MemberBackups};
 use crate::metrics::{BACKUP_LAG, BACKUP_NEWEST, BACKUP_RECOVERABLE};
-use crate::peer::client::LEADER_RPC_TIMEOUT;
-use crate::protocol::{
-    BackupStatus, ChainRpc, ChainStatus, MemberRequest, MemberResponse, PeerRpc, VerifiedBackup,
-    encode_response,
-};
-use crate::status::poller::BROADCAST_TIMEOUT;
+use crate::recorder::COMMIT_TIMEOUT;
+use crate::stream::BackupService;
+use crate::view::{backup_view, continuous_view, lag};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The poll interval of a node that writes increments. Changes are not stored while a chain is missing.
@@ -42,11 +39,10 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Schedules the cluster's backups, and runs this node's. Clones share state.
 #[derive(Clone, Debug)]
-pub(crate) struct ScheduledBackups {
+pub struct ScheduledBackups {
     service: Arc<BackupService>,
     /// Unset if this node has no backup schedule.
     member: Arc<OnceLock<Arc<MemberBackups>>>,
-    diverged: DivergedMembers,
 }
 
 /// What the leader remembers between polls.
@@ -57,18 +53,21 @@ struct ChainWatch {
 }
 
 impl ScheduledBackups {
-    pub(crate) fn new(service: BackupService, diverged: DivergedMembers) -> Self {
-        Self { service: Arc::new(service), member: Arc::default(), diverged }
+    pub fn new(handles: BackupHandles) -> Self {
+        Self { service: Arc::new(BackupService::new(Arc::new(handles))), member: Arc::default() }
     }
 
     /// Sets the backup schedule. Call this once, before [`Self::run`].
-    pub(crate) fn configure(&self, schedule: BackupSchedule) {
+    pub fn configure(&self, schedule: BackupSchedule) {
         let _ = self.member.set(Arc::new(MemberBackups::new((*self.service).clone(), schedule)));
     }
 
     /// Runs the background tasks until `stop` is set, and then stores the last changes.
-    pub(crate) async fn run(self, stop: watch::Receiver<bool>) {
-        until_stopped(&stop, self.clone().run_tasks()).await;
+    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => {}
+            () = Box::pin(self.run_tasks()) => {}
+        }
         if let Some(writer) = self.increments()
             && timeout(FLUSH_TIMEOUT, writer.flush()).await != Ok(Ok(()))
         {
@@ -76,21 +75,42 @@ impl ScheduledBackups {
         }
     }
 
-    async fn run_tasks(self) {
+    async fn run_tasks(&self) {
         let own = async {
             if let Some(member) = self.member.get() {
                 tokio::join!(Box::pin(member.run()), self.publish_newest());
             }
         };
-        tokio::join!(Box::pin(self.coordinate()), own, self.publish_lag());
+        tokio::join!(
+            Box::pin(self.coordinate()),
+            own,
+            self.publish_lag(),
+            self.service.recorder.run()
+        );
     }
 
-    pub(crate) fn status(&self) -> BackupStatus {
+    /// Returns the part that serves callers: downloads and the records of drills.
+    pub fn service(&self) -> &BackupService {
+        &self.service
+    }
+
+    /// Returns this node's newest complete backup that is not in the replicated state yet.
+    pub fn newest_unrecorded(&self) -> Option<BackupRecord> {
+        self.service.recorder.newest_pending()
+    }
+
+    /// On the leader, commits the record of a backup that the member `from` has made or found.
+    pub async fn commit_record(&self, from: NodeId, backup: BackupRecord) -> Result<(), Error> {
+        self.service.recorder.commit(from, backup).await
+    }
+
+    /// Returns the status of this node's scheduled backups.
+    pub fn status(&self) -> BackupStatus {
         self.member.get().map(|member| member.status()).unwrap_or_default()
     }
 
     /// Returns the cluster-wide backup status, or `None` if no backup is configured or required.
-    pub(crate) async fn view(&self) -> Option<BackupView> {
+    pub async fn view(&self) -> Option<BackupView> {
         let (statuses, chains) = tokio::join!(self.statuses(), self.chain_statuses());
         let is_required = self.is_required();
         if !is_required && statuses.iter().all(|(_, status)| status.interval_ms.is_none()) {
@@ -101,43 +121,42 @@ impl ScheduledBackups {
         let is_configured =
             progress.is_some() && chains.iter().any(|(_, status)| status.is_continuous);
         let continuous = (is_configured || is_required)
-            .then(|| ContinuousView::new(&progress.unwrap_or_default(), &chains, local.now()));
+            .then(|| continuous_view(&progress.unwrap_or_default(), &chains, local.now()));
         let foreign = chains.into_iter().filter(|(_, status)| status.foreign_count > 0);
         let foreign_backups = foreign
             .map(|(node, status)| (node, status.foreign_count, status.foreign_names))
             .collect();
-        Some(BackupView { continuous, foreign_backups, ..BackupView::new(&statuses) })
+        Some(BackupView { continuous, foreign_backups, ..backup_view(&statuses) })
     }
 
     /// Starts a backup at the leader's request, without waiting for it to finish.
-    pub(crate) fn begin(&self, reason: BackupReason) -> Result<(), Error> {
+    pub fn begin(&self, reason: BackupReason) -> Result<(), Error> {
         let missing = || Error::WrongState("this node has no backup schedule".into());
         Arc::clone(self.member.get().ok_or_else(missing)?).begin(reason)
     }
 
-    /// Handles another member's request, and returns the encoded response.
-    pub(crate) async fn handle(&self, from: NodeId, request: ChainRpc) -> Vec<u8> {
+    /// Handles another member's request.
+    pub async fn handle(&self, from: NodeId, request: ChainRpc) -> Result<ChainResponse, Error> {
         let writer =
             self.increments().ok_or(Error::WrongState("this node writes no increments".into()));
-        encode_response(match request {
-            ChainRpc::Status => return encode_response(Ok(self.chain_status())),
-            ChainRpc::SeesChain => return encode_response(self.sees_chain().await),
+        match request {
+            ChainRpc::Status => return Ok(ChainResponse::Status(self.chain_status())),
+            ChainRpc::SeesChain => return self.sees_chain().await.map(ChainResponse::SeesChain),
             ChainRpc::Shares(base) => {
-                return encode_response(async { Ok(writer?.shares(&base).await) }.await);
+                return Ok(ChainResponse::Shares(writer?.shares(&base).await));
             }
-            ChainRpc::Begin => self.begin(BackupReason::NewChain),
-            ChainRpc::Report(report) => self.service.recorder.commit_chain(report).await,
-            ChainRpc::HandOver => writer.map(|writer| writer.hand_over(from)),
-            ChainRpc::RequestIncrement { index } => {
-                writer.map(|writer| writer.request_increment(index))
-            }
-        })
+            ChainRpc::Begin => self.begin(BackupReason::NewChain)?,
+            ChainRpc::Report(report) => self.service.recorder.commit_chain(report).await?,
+            ChainRpc::HandOver => writer?.hand_over(from),
+            ChainRpc::RequestIncrement { index } => writer?.request_increment(index),
+        }
+        Ok(ChainResponse::Done)
     }
 
     /// Checks that every node that can lead writes increments, and that all writers find the current
     /// chain in their destination. Otherwise a restore from one destination could lack keys.
-    pub(crate) async fn check_shared_destination(&self, deadline: Instant) -> Result<(), Error> {
-        let BackupService { handles, peer_client, .. } = &*self.service;
+    pub async fn check_shared_destination(&self, deadline: Instant) -> Result<(), Error> {
+        let handles = &self.service.handles;
         let deadline = deadline.min(Instant::now() + SHARING_TIMEOUT);
         let members = handles.local.read(|view| view::present_members(view))?;
         for member in members.iter().filter(|member| member.role.serves_clients()) {
@@ -147,7 +166,7 @@ impl ScheduledBackups {
                     let sees_chain = if member.node == handles.local.node_id() {
                         self.sees_chain().await
                     } else {
-                        peer_client.rpc(member.node, &PeerRpc::Chain(ChainRpc::SeesChain)).await
+                        handles.cluster.sees_chain(member.node).await
                     };
                     problem = match &sees_chain {
                         Ok(Some(true)) => return true,
@@ -182,7 +201,7 @@ impl ScheduledBackups {
     /// Returns `None` if this node writes no increments.
     async fn sees_chain(&self) -> Result<Option<bool>, Error> {
         let Some(writer) = self.increments() else { return Ok(None) };
-        self.service.peer_client.catch_up(Instant::now() + SHARING_TIMEOUT).await?;
+        self.service.handles.cluster.catch_up(Instant::now() + SHARING_TIMEOUT).await?;
         writer.sees_current_chain().await.map(Some)
     }
 
@@ -192,7 +211,8 @@ impl ScheduledBackups {
         let mut watch = ChainWatch::default();
         loop {
             sleep(interval).await;
-            if !self.service.handles.local.is_leader() || self.service.condition.is_draining() {
+            if !self.service.handles.local.is_leader() || self.service.handles.cluster.is_draining()
+            {
                 watch = ChainWatch::default();
             } else if let Err(error) = self.trigger_if_due(&mut watch).await {
                 tracing::warn!(%error, "failed to start a scheduled backup");
@@ -201,18 +221,19 @@ impl ScheduledBackups {
     }
 
     async fn trigger_if_due(&self, watch: &mut ChainWatch) -> Result<(), Error> {
-        let BackupService { handles, peer_client, .. } = &*self.service;
+        let handles = &self.service.handles;
         let me = handles.local.node_id();
+        let is_diverged = |node: &NodeId| handles.cluster.diverged_members().contains_key(node);
         let mut statuses = self.statuses().await;
-        statuses.retain(|(node, _)| !self.diverged.contains(*node));
-        let backups = BackupView::new(&statuses);
+        statuses.retain(|(node, _)| !is_diverged(node));
+        let backups = backup_view(&statuses);
         if backups.running.is_some()
             || statuses.iter().all(|(_, status)| status.interval_ms.is_none())
         {
             return Ok(());
         }
         let mut chains = self.chain_statuses().await;
-        chains.retain(|(node, status)| status.is_continuous && !self.diverged.contains(*node));
+        chains.retain(|(node, status)| status.is_continuous && !is_diverged(node));
         if !chains.is_empty() {
             self.begin_continuous_backup().await?;
         }
@@ -228,16 +249,13 @@ impl ScheduledBackups {
             statuses.push((me, BackupStatus { last: Some(last), ..BackupStatus::default() }));
         }
         // A diverged member may have written the newest backup or one of its increments.
+        let diverged_at = handles.cluster.diverged_members().into_values().max().unwrap_or(0);
         for (_, status) in &mut statuses {
-            status.last.take_if(|last| self.diverged.may_have_written(last.index));
+            status.last.take_if(|last| last.index < diverged_at);
         }
         match select_backup_node(handles.local.now(), me, &statuses, &continuous) {
             Some(node) if node == me => return self.begin(BackupReason::Schedule),
-            Some(node) => {
-                let request =
-                    peer_client.request(node, MemberRequest::MakeBackup, BROADCAST_TIMEOUT);
-                return request.await.map(drop);
-            }
+            Some(node) => return handles.cluster.begin_backup(node).await,
             None => {}
         }
         let Some(node) = select_chain_node(me, backups.last.map(|(node, _)| node), &chains) else {
@@ -267,7 +285,7 @@ impl ScheduledBackups {
         } else if node == me {
             self.begin(BackupReason::NewChain)
         } else {
-            peer_client.rpc(node, &PeerRpc::Chain(ChainRpc::Begin)).await
+            handles.cluster.send(node, ChainRpc::Begin).await
         }
     }
 
@@ -279,7 +297,7 @@ impl ScheduledBackups {
         }
         let mut secret = IncrementSecret([0; 32]);
         crypto::random(&mut secret.0).map_err(|error| Error::Internal(error.to_string()))?;
-        let deadline = Instant::now() + LEADER_RPC_TIMEOUT;
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
         handles.system.commit(BeginContinuousBackup(secret), deadline).await
     }
 
@@ -327,7 +345,7 @@ impl ScheduledBackups {
     async fn publish_newest(&self) {
         let mut newest = Time(0);
         loop {
-            let last = BackupView::new(&self.statuses().await).last;
+            let last = backup_view(&self.statuses().await).last;
             newest = last.map_or(newest, |(_, last)| newest.max(last.at));
             BACKUP_NEWEST.set(newest.0 / 1000);
             sleep(if newest == Time(0) { POLL_INTERVAL } else { Duration::from_mins(1) }).await;
@@ -335,22 +353,15 @@ impl ScheduledBackups {
     }
 
     async fn statuses(&self) -> Vec<(NodeId, BackupStatus)> {
-        let BackupService { handles, peer_client, .. } = &*self.service;
-        let replies =
-            peer_client.broadcast(|| MemberRequest::BackupStatus, BROADCAST_TIMEOUT).await;
-        let mut statuses = vec![(handles.local.node_id(), self.status())];
-        for (node, reply) in replies {
-            if let Ok(MemberResponse::BackupStatus(status)) = reply {
-                statuses.push((node, status));
-            }
-        }
+        let handles = &self.service.handles;
+        let mut statuses = handles.cluster.backup_statuses().await;
+        statuses.insert(0, (handles.local.node_id(), self.status()));
         statuses
     }
 
     async fn chain_statuses(&self) -> Vec<(NodeId, ChainStatus)> {
-        let BackupService { handles, peer_client, .. } = &*self.service;
-        let request = || PeerRpc::Chain(ChainRpc::Status);
-        let mut statuses = peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
+        let handles = &self.service.handles;
+        let mut statuses = handles.cluster.chain_statuses().await;
         statuses.push((handles.local.node_id(), self.chain_status()));
         statuses.sort_by_key(|(node, _)| *node);
         statuses

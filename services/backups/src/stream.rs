@@ -21,11 +21,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use transport::Bytes;
 
-use super::recorder::{self, BackupRecorder};
 use crate::handles::Handles;
 use crate::metrics::{BACKUP_STREAMS, DownloadOutcome};
-use crate::peer::client::PeerClient;
-use crate::status::condition::NodeCondition;
+use crate::recorder::{self, BackupRecorder};
 
 /// The limit on concurrent backups per node. Each backup builds and reads a full snapshot.
 const MAX_CONCURRENT_BACKUPS: usize = 2;
@@ -44,10 +42,8 @@ const MAX_QUEUED_CHUNKS: usize = 4;
 /// Serves backup downloads.
 #[derive(Clone, Debug)]
 pub struct BackupService {
-    pub(super) handles: Handles,
+    pub(crate) handles: Handles,
     pub(crate) recorder: Arc<BackupRecorder>,
-    pub(super) peer_client: PeerClient,
-    pub(super) condition: NodeCondition,
     /// Limits the number of concurrent backups.
     running: Arc<Semaphore>,
 }
@@ -80,17 +76,15 @@ impl BackupStream {
 }
 
 impl BackupService {
-    pub(crate) fn new(handles: Handles, peer_client: PeerClient, condition: NodeCondition) -> Self {
+    pub(crate) fn new(handles: Handles) -> Self {
         Self {
-            recorder: Arc::new(BackupRecorder::new(handles.clone(), peer_client.clone())),
+            recorder: Arc::new(BackupRecorder::new(handles.clone())),
             handles,
-            peer_client,
-            condition,
             running: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)),
         }
     }
 
-    pub(super) fn check_not_diverged(&self) -> Result<(), Error> {
+    pub(crate) fn check_not_diverged(&self) -> Result<(), Error> {
         if self.handles.replica.is_diverged() {
             return Err(Error::WrongState("this node's state differs from the cluster's".into()));
         }
@@ -107,7 +101,7 @@ impl BackupService {
     ) -> Result<BackupStream, Error> {
         // Catch up with the leader first, so that this node can authorize the request against its
         // local state.
-        self.peer_client.catch_up(context.deadline).await?;
+        self.handles.cluster.catch_up(context.deadline).await?;
         let by = self
             .handles
             .requests
@@ -138,7 +132,7 @@ impl BackupService {
         let pipe = ChunkWriter {
             chunk: Vec::with_capacity(CHUNK_BYTES),
             sender,
-            condition: self.condition.clone(),
+            handles: self.handles.clone(),
         };
         let mut encrypting = EncryptingWriter::start(&recipients, pipe)
             .map_err(|error| Error::Internal(error.to_string()))?;
@@ -217,7 +211,7 @@ fn parse_recipients(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
 struct ChunkWriter {
     chunk: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
-    condition: NodeCondition,
+    handles: Handles,
 }
 
 impl ChunkWriter {
@@ -244,7 +238,7 @@ impl ChunkWriter {
                         "the caller stopped reading",
                     ));
                 }
-                Err(TrySendError::Full(_)) if self.condition.is_draining() => {
+                Err(TrySendError::Full(_)) if self.handles.cluster.is_draining() => {
                     return Err(io::Error::other("this node is shutting down"));
                 }
                 Err(TrySendError::Full(unsent)) => chunk = unsent,

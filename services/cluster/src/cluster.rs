@@ -12,12 +12,11 @@ use transport::Peers;
 use wrapping::Unwrapper;
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover, RemovalDetector, ScaleDown};
-use crate::backup::{BackupSchedule, BackupService, ScheduledBackups};
+use crate::backups::{BackupPeers, ConnectedBackups};
 use crate::cluster_ca::{
     CaRotation, CertificateManager, CertificateNaming, CertificateOptions, NameValidator,
 };
 use crate::divergence::{DivergedMembers, DivergenceMonitor};
-use crate::doctor::{Doctor, ExpiryScanner};
 use crate::exposures::ExposureService;
 use crate::handles::{ClusterHandles, Handles};
 use crate::kek::{
@@ -62,20 +61,13 @@ pub struct TaskOptions {
     /// Enables requesting the client-facing certificate from the cluster CA. `None` if the operator
     /// supplies a certificate.
     pub certificate: Option<CertificateOptions>,
-    /// This node's backup schedule, if any.
-    pub schedule: Option<BackupSchedule>,
     /// The replicas that this node had before it joined, which may hold destroyed keys.
     pub old_data: Vec<PathBuf>,
 }
 
 impl Default for TaskOptions {
     fn default() -> Self {
-        Self {
-            election_max: Duration::from_millis(400),
-            certificate: None,
-            schedule: None,
-            old_data: Vec::new(),
-        }
+        Self { election_max: Duration::from_millis(400), certificate: None, old_data: Vec::new() }
     }
 }
 
@@ -96,8 +88,7 @@ pub struct ClusterServices {
     pub operators: OperatorRotation,
     pub cluster_ca: CaRotation,
     pub certificates: CertificateManager,
-    pub backups: BackupService,
-    pub doctor: Arc<Doctor>,
+    pub backup_peers: BackupPeers,
     pub purges: Arc<PurgeService>,
     pub settings: SettingsService,
     pub state: StateService,
@@ -124,7 +115,6 @@ struct BackgroundTasks {
     generator: EpochGenerator,
     damaged: DamagedVersions,
     diverged: DivergedMembers,
-    scheduled: ScheduledBackups,
     scaling: ScaleDown,
     name_validator: NameValidator,
     wake: ReconcilerWaker,
@@ -256,8 +246,12 @@ impl ClusterServices {
             condition.clone(),
             name_validator.clone(),
         );
-        let backups = BackupService::new(handles.clone(), peer_client.clone(), condition.clone());
-        let scheduled = ScheduledBackups::new(backups.clone(), diverged.clone());
+        let backups = ConnectedBackups::default();
+        let backup_peers = BackupPeers {
+            handles: handles.clone(),
+            client: peer_client.clone(),
+            diverged: diverged.clone(),
+        };
         let overview = StatusService {
             follow_ups: FollowUps::new(handles.clone()),
             standbys: StandbyMonitor::new(handles.clone()),
@@ -267,18 +261,9 @@ impl ClusterServices {
             upgrade: upgrade.clone(),
             damaged: damaged.clone(),
             drain: drain.clone(),
-            backups: scheduled.clone(),
+            backups: backups.clone(),
             auto_admission: auto_admission.clone(),
         };
-        let doctor = Arc::new(Doctor {
-            handles: handles.clone(),
-            roster: roster.clone(),
-            peer_client: peer_client.clone(),
-            slot: unwrapper.slot().clone(),
-            recorder: backups.recorder.clone(),
-            scheduled: scheduled.clone(),
-            expiries: ExpiryScanner::new(handles.clone()),
-        });
         let purges =
             Arc::new(PurgeService { handles: handles.clone(), peer_client: peer_client.clone() });
         let peer_handler = PeerHandler {
@@ -289,8 +274,7 @@ impl ClusterServices {
                 condition.warnings().clone(),
             ),
             purges: purges.clone(),
-            backup_recorder: backups.recorder.clone(),
-            doctor: doctor.clone(),
+            slot: unwrapper.slot().clone(),
             preferred_zone: PreferredZone {
                 leadership: leadership.clone(),
                 condition: condition.clone(),
@@ -302,7 +286,7 @@ impl ClusterServices {
             certificates: certificates.clone(),
             admissions,
             join_handler,
-            backups: scheduled.clone(),
+            backups: backups.clone(),
             drain: drain.clone(),
             takeover: takeover.clone(),
             auto_admission: auto_admission.clone(),
@@ -322,14 +306,13 @@ impl ClusterServices {
             operators: OperatorRotation::new(handles.clone(), roster.clone()),
             cluster_ca: CaRotation::new(handles.clone(), unwrapper.clone()),
             certificates,
-            backups,
-            doctor,
+            backup_peers,
             purges,
             settings: SettingsService::new(
                 handles.clone(),
                 roster.clone(),
                 name_validator.clone(),
-                scheduled.clone(),
+                backups,
             ),
             state: StateService::new(handles.clone()),
             auto_admission,
@@ -349,7 +332,6 @@ impl ClusterServices {
                 generator,
                 damaged,
                 diverged,
-                scheduled,
                 scaling,
                 name_validator,
                 wake,
@@ -371,9 +353,6 @@ impl ClusterServices {
             ..
         } = self.background.clone();
         roster.attach(handles.replica.state());
-        if let Some(schedule) = &options.schedule {
-            self.background.scheduled.configure(schedule.clone());
-        }
         let rate_limiter = WrapRateLimiter::new(handles.clone());
         let reconciler = Reconciler {
             handles: handles.clone(),
@@ -462,8 +441,6 @@ impl ClusterServices {
         tasks.extend([
             spawn_once_migrated(self.overview.follow_ups.clone().publish_metric().boxed()),
             spawn_once_migrated(fitness.run().boxed()),
-            spawn_once_migrated(self.backups.recorder.clone().run().boxed()),
-            spawn_once_migrated(self.doctor.clone().publish_metrics().boxed()),
             // Proposals need the replicated clock, so the migration does too.
             spawn(log_clock.run().boxed()),
             spawn_once_migrated(self.peer_handler.preferred_zone.clone().run().boxed()),
@@ -472,7 +449,6 @@ impl ClusterServices {
             ),
             spawn_once_migrated(token_sweeper.run().boxed()),
             spawn_once_migrated(self.cluster_ca.clone().run().boxed()),
-            tokio::spawn(self.background.scheduled.clone().run(stop.clone()).boxed()),
             spawn_once_migrated(self.background.scaling.clone().run().boxed()),
             spawn_once_migrated(monitor.run().boxed()),
             spawn_once_migrated(self.overview.standbys.clone().run().boxed()),

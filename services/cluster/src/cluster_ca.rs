@@ -8,7 +8,6 @@ mod names;
 mod rotation;
 mod signing;
 
-pub(crate) use certificates::validity_period;
 pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
 #[cfg(test)]
 pub(crate) use certificates::{is_valid_at, names_in};

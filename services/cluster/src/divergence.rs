@@ -34,9 +34,8 @@ impl DivergedMembers {
         lock(&self.0).contains_key(&node)
     }
 
-    /// Whether a diverged member may have written a backup that ends at this log index.
-    pub(crate) fn may_have_written(&self, index: u64) -> bool {
-        lock(&self.0).values().any(|seen_at| index < *seen_at)
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, u64> {
+        lock(&self.0).clone()
     }
 }
 

@@ -1,17 +1,20 @@
-//! Cluster management: bootstrap, membership, the KEK, the CA, leadership and backups.
+//! Cluster management: bootstrap, membership, the KEK, the CA and leadership.
 //!
 //! [`ClusterServices`] combines small services that each own their state. Background work runs in
 //! reconciliation loops, which observe the cluster, call a pure function to choose the next step,
 //! and execute it. All progress is in the replicated state, so a node may crash at any point.
 #![forbid(unsafe_code)]
 
+// The tests include files of the gateway, which use this name.
+#[cfg(test)]
+extern crate self as cluster_service;
+
 mod auto_bootstrap;
-mod backup;
+mod backups;
 mod bootstrap;
 mod cluster;
 mod cluster_ca;
 mod divergence;
-mod doctor;
 mod exposures;
 mod handles;
 mod kek;
@@ -44,9 +47,7 @@ pub use auto_bootstrap::{
     OperatorTakeover, RejoinReason, RemovalDetector, TakeoverSignatures, TakeoverStatements,
     TakeoverStatus, VolumeState, auto_join_token_id, next_bootstrap_step,
 };
-pub use backup::{
-    AuditArchive, BackupSchedule, BackupService, BackupStream, BackupView, ContinuousView,
-};
+pub use backups::{BackupPeers, Backups};
 pub use bootstrap::{
     BootstrapPlan, FIRST_NODE, InitError, NewClusterOptions, PreparedBootstrap, bootstrap_token,
     new_cluster_id, plan_auto_bootstrap, plan_bootstrap, prepare, start,
@@ -56,7 +57,6 @@ pub use cluster_ca::{
     ApiProbe, CaRotation, CertificateManager, CertificateNaming, CertificateOptions, ClusterCaView,
     IssuedCertificate, SignedClientCertificate,
 };
-pub use doctor::Doctor;
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};
 pub use handles::ClusterHandles;
 pub use kek::{KekService, KitSummary, OutgoingEpoch, PendingEpoch};
@@ -73,8 +73,7 @@ pub use metrics::METRICS;
 pub use peer::handler::PeerHandler;
 pub use peer::identity::SlotIdentity;
 pub use protocol::{
-    DrainBlockers, MESSAGE_PREFIX, NodeRecovery, NodeStatus, Phase, RPC_PREFIX, Role,
-    VerifiedBackup,
+    DrainBlockers, MESSAGE_PREFIX, NodeFacts, NodeRecovery, NodeStatus, Phase, RPC_PREFIX, Role,
 };
 pub use purge::PurgeService;
 pub use recovery_kits::{EscrowedKek, KitView, RecoveryKits};

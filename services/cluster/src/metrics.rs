@@ -1,13 +1,8 @@
-//! Metrics for membership, leadership, the KEK and backups.
+//! Metrics for membership, leadership and the KEK.
 
-use telemetry::{Counter, DynamicVec, Gauge, Histogram, StaticVec, buckets};
+use telemetry::{Counter, DynamicVec, Gauge, StaticVec};
 
 use crate::status::condition::WarningKind;
-
-telemetry::label! {
-    /// The outcome of a backup download.
-    DownloadOutcome in "outcome" { Whole = "whole", Broken = "broken" }
-}
 
 telemetry::label! {
     /// What two tokens disagree about.
@@ -73,45 +68,4 @@ telemetry::metrics! {
     SUCCESSION_KEYS: Gauge = "strongroom_succession_keys";
     /// How many keys the leader has rotated since the cluster was restored or recovered.
     SUCCESSION_KEYS_ROTATED: Gauge = "strongroom_succession_keys_rotated";
-
-    /// When this node last wrote and read back a scheduled backup, in Unix time; 0 if never.
-    BACKUP_LAST_VERIFIED: Gauge = "strongroom_backup_last_verified_timestamp_seconds";
-    /// When any node last verified a scheduled backup, in Unix time; 0 if never. Only on nodes that
-    /// are configured to make backups.
-    BACKUP_NEWEST: Gauge = "strongroom_backup_newest_timestamp_seconds";
-    /// How often the cluster makes a backup, on nodes that are configured to make them.
-    BACKUP_INTERVAL: Gauge = "strongroom_backup_interval_seconds";
-    /// Scheduled backups that failed on this node.
-    BACKUP_FAILURES: Counter = "strongroom_backup_failures_total";
-    /// The duration of scheduled backups, including the time to read them back.
-    BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
-    /// The age of the oldest change to keys or access that is not in a stored backup or increment; 0
-    /// if there is none. Only with continuous backup or `backup_before_use`.
-    BACKUP_LAG: Gauge = "strongroom_backup_lag_seconds";
-    /// 1 if a registered recovery kit opens the newest state in the continuous backup, otherwise 0.
-    /// Only with continuous backup or `backup_before_use`.
-    BACKUP_RECOVERABLE: Gauge = "strongroom_backup_recoverable";
-    /// Increments that this node has stored.
-    BACKUP_INCREMENTS: Counter = "strongroom_backup_increments_total";
-    /// This node's failed attempts to store an increment or to list its chain.
-    BACKUP_INCREMENT_FAILURES: Counter = "strongroom_backup_increment_failures_total";
-    /// How often this node found that files of the current chain had disappeared.
-    BACKUP_CHAINS_LOST: Counter = "strongroom_backup_chains_lost_total";
-    /// Backup downloads from this node, by outcome: `whole` (completed) or `broken` (interrupted).
-    BACKUP_STREAMS: StaticVec<DownloadOutcome, Counter> = "strongroom_backup_streams_total";
-
-    /// Recovery kits that can recover the active KEK. Only on the leader.
-    RECOVERY_KITS: DynamicVec<Gauge> = "strongroom_recovery_kits";
-    /// Long-lived credentials and client certificates that expire soon and have no replacement. Only
-    /// on the leader.
-    CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
-    /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
-    CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
-    /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
-    /// leader.
-    CRLS_EXPIRING: DynamicVec<Gauge> = "strongroom_crls_expiring";
-    /// Requests that need more approvals. Only on the leader.
-    APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
-    /// The age of the oldest request that needs more approvals, or 0. Only on the leader.
-    APPROVALS_OLDEST: DynamicVec<Gauge> = "strongroom_approvals_oldest_age_seconds";
 }

@@ -1,7 +1,6 @@
 //! The types of the messages that members exchange outside Raft. Their encoding must stay
 //! compatible with released versions, so only ever append variants and fields.
 
-mod backup;
 mod challenge;
 mod delegation;
 mod drain;
@@ -14,10 +13,6 @@ mod message;
 mod node;
 mod rpc;
 
-pub use backup::VerifiedBackup;
-pub(crate) use backup::{
-    BackupStatus, ChainBase, ChainReport, ChainRpc, ChainStatus, WriterFailure,
-};
 pub(crate) use challenge::Challenge;
 pub(crate) use delegation::{Delegation, SignedDelegation};
 pub use drain::DrainBlockers;
@@ -31,8 +26,8 @@ pub(crate) use location::{AddressAnnouncement, AddressCheck, ProcessId};
 pub use message::MESSAGE_PREFIX;
 pub(crate) use message::{MemberRequest, MemberResponse, unexpected_response};
 pub use node::{NodeRecovery, NodeStatus, Phase, Role};
-pub use rpc::RPC_PREFIX;
 pub(crate) use rpc::{
-    ConditionRpc, DigestReport, NodeFacts, PeerRpc, RewrapCheck, ScalingRpc, TakeoverRpc,
-    decode_response, encode_response,
+    ConditionRpc, DigestReport, PeerRpc, RewrapCheck, ScalingRpc, TakeoverRpc, decode_response,
+    encode_response,
 };
+pub use rpc::{NodeFacts, RPC_PREFIX};

@@ -18,7 +18,7 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 use trust::SafeguardOverride;
 
-use crate::backup::ScheduledBackups;
+use crate::backups::ConnectedBackups;
 use crate::cluster_ca::NameValidator;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
@@ -29,7 +29,7 @@ pub struct SettingsService {
     handles: Handles,
     roster: Arc<Roster>,
     name_validator: NameValidator,
-    backups: ScheduledBackups,
+    backups: ConnectedBackups,
     /// Held from validating a settings update until it is committed. Weakening a setting needs
     /// operator signatures; without the lock, an unsigned update that was checked against the old
     /// value could undo a concurrent tightening.
@@ -89,7 +89,7 @@ impl SettingsService {
         handles: Handles,
         roster: Arc<Roster>,
         name_validator: NameValidator,
-        backups: ScheduledBackups,
+        backups: ConnectedBackups,
     ) -> Self {
         Self { handles, roster, name_validator, backups, update_lock: Arc::default() }
     }
@@ -189,7 +189,7 @@ impl SettingsService {
                 .then(|| preferred_zone.clone().unwrap_or_default());
             let change = PatchBackupBeforeUse { others: up_to_protocols(up_to_audit), zone, is_on };
             let _pause = if is_on && !before.backup_before_use {
-                Box::pin(self.backups.check_shared_destination(context.deadline)).await?;
+                self.backups.check_shared_destination(context.deadline).await?;
                 self.handles.system.pause_new_material(context.deadline).await?
             } else {
                 None

@@ -1,6 +1,7 @@
 //! Health and status reporting for this node and for the whole cluster.
 
 pub(crate) mod condition;
+mod facts;
 pub(crate) mod fleet;
 pub(crate) mod follow_ups;
 pub(crate) mod lag;

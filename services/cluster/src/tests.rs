@@ -1,6 +1,14 @@
 //! Tests that run whole clusters in one process, with embedded HSM tokens, real Raft logs and
 //! loopback networking.
 
+// These clusters are connected to backups and the doctor by the same code as a real node.
+#[expect(unreachable_pub, reason = "the gateway exports these functions")]
+#[path = "../../../gateway/src/services/backups.rs"]
+mod backup_glue;
+#[expect(unreachable_pub, reason = "the gateway exports these functions")]
+#[path = "../../../gateway/src/services/doctor.rs"]
+mod doctor_glue;
+
 mod backups;
 mod cluster_ca;
 mod divergence;

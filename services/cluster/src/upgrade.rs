@@ -96,13 +96,17 @@ impl Upgrade {
         Self { handles, peer_client, leadership, warnings, supported: Arc::default(), has_migrated }
     }
 
+    pub async fn wait_until_migrated(&self) {
+        // This cannot fail, because `self` holds the sender.
+        drop(self.has_migrated.subscribe().wait_for(|has_migrated| *has_migrated).await);
+    }
+
     /// Delays a background task until the state is migrated.
     pub fn once_migrated(&self, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        let mut has_migrated = self.has_migrated.subscribe();
+        let upgrade = self.clone();
         Box::pin(async move {
-            if has_migrated.wait_for(|has_migrated| *has_migrated).await.is_ok() {
-                task.await;
-            }
+            upgrade.wait_until_migrated().await;
+            task.await;
         })
     }
 

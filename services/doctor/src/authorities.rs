@@ -9,18 +9,18 @@ const NOTICE: Span = Span::from_hours(90 * 24);
 const CRL_NOTICE: Span = Span::from_hours(10);
 
 #[derive(Clone, Debug)]
-pub(super) struct ExpiringCa {
-    pub(super) namespace: Namespace,
-    pub(super) name: Name,
-    pub(super) is_external: bool,
-    pub(super) is_revoked: bool,
+pub(crate) struct ExpiringCa {
+    pub(crate) namespace: Namespace,
+    pub(crate) name: Name,
+    pub(crate) is_external: bool,
+    pub(crate) is_revoked: bool,
     /// Without its original parent, an intermediate cannot get a new key.
-    pub(super) has_lost_parent: bool,
-    pub(super) not_after: Time,
+    pub(crate) has_lost_parent: bool,
+    pub(crate) not_after: Time,
 }
 
 /// Includes the CAs that have expired or are revoked, and leaves out those that may not issue anyway.
-pub(super) fn expiring_cas(
+pub(crate) fn expiring_cas(
     records: &dyn Records,
     now: Time,
 ) -> Result<Vec<ExpiringCa>, StateReadError> {
@@ -54,7 +54,7 @@ pub(super) fn expiring_cas(
 }
 
 /// Counts the CRLs that the leader has failed to sign. A disabled key version signs none on purpose.
-pub(super) fn expiring_crls(records: &dyn Records, now: Time) -> Result<usize, StateReadError> {
+pub(crate) fn expiring_crls(records: &dyn Records, now: Time) -> Result<usize, StateReadError> {
     let signs = |state: KeyState| state.kind().rule(Operation::Process) != StateRule::Denied;
     let mut count = 0;
     for issuing in view::issuing_keys(records, &[])? {
@@ -75,7 +75,7 @@ fn is_crl_expiring(issuing: &IssuingKey, now: Time) -> bool {
 }
 
 /// Returns the name of the only member that `url` leads to, if there is a CA and another member.
-pub(super) fn only_crl_node(
+pub(crate) fn only_crl_node(
     records: &dyn Records,
     url: Option<&str>,
 ) -> Result<Option<String>, StateReadError> {

@@ -1,15 +1,12 @@
 //! Finds the credentials that expire soon and have no replacement.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use model::{CredentialLifetime, LifetimeKind};
 use model_types::{Span, Time};
-use pipeline::Error;
-
-use crate::handles::Handles;
-use crate::lock::lock;
+use pipeline::{Error, LocalState};
 
 const NOTICE_MAX: Span = Span::from_hours(30 * 24);
 /// A scan's result is reused for this long for each full page that it read. A small cluster is thus
@@ -18,16 +15,16 @@ const REUSE_PER_PAGE: Duration = Duration::from_millis(500);
 
 /// The expiring credentials of one kind in one namespace.
 #[derive(Clone, Debug)]
-pub(super) struct ExpiringGroup {
-    pub(super) count: usize,
+pub(crate) struct ExpiringGroup {
+    pub(crate) count: usize,
     /// The credential that expires first.
-    pub(super) first: CredentialLifetime,
+    pub(crate) first: CredentialLifetime,
 }
 
 /// Scans all credentials. Clones share the last result.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpiryScanner {
-    handles: Handles,
+    local: LocalState,
     last: Arc<Mutex<Option<Scan>>>,
 }
 
@@ -38,14 +35,14 @@ struct Scan {
 }
 
 impl ExpiryScanner {
-    pub(crate) fn new(handles: Handles) -> Self {
-        Self { handles, last: Arc::default() }
+    pub(crate) fn new(local: LocalState) -> Self {
+        Self { local, last: Arc::default() }
     }
 
-    pub(super) async fn list(&self) -> Result<Arc<[ExpiringGroup]>, Error> {
+    pub(crate) async fn list(&self) -> Result<Arc<[ExpiringGroup]>, Error> {
         let scanner = self.clone();
         let task = tokio::task::spawn_blocking(move || {
-            let mut last = lock(&scanner.last);
+            let mut last = scanner.last.lock().unwrap_or_else(PoisonError::into_inner);
             let valid = last.take().filter(|scan| Instant::now() < scan.valid_until);
             let scan = valid.map_or_else(|| scanner.scan(), Ok)?;
             Ok(Arc::clone(&last.insert(scan).groups))
@@ -55,7 +52,7 @@ impl ExpiryScanner {
 
     /// Reads one page at a time, so that the state machine is not blocked.
     fn scan(&self) -> Result<Scan, Error> {
-        let local = &self.handles.local;
+        let local = &self.local;
         let mut credentials = Vec::new();
         let mut reuse = Duration::ZERO;
         for kind in LifetimeKind::ALL {
@@ -77,7 +74,7 @@ impl ExpiryScanner {
 
 /// Returns the groups in the order of their first expiry. A credential counts as replaced if its
 /// principal, or for a token its name, has a newer one that lasts longer.
-pub(super) fn expiring(credentials: &[CredentialLifetime], now: Time) -> Vec<ExpiringGroup> {
+pub(crate) fn expiring(credentials: &[CredentialLifetime], now: Time) -> Vec<ExpiringGroup> {
     let end = |credential: &CredentialLifetime| credential.expires_at.unwrap_or(Time(u64::MAX));
     let mut by_age: Vec<_> = credentials.iter().collect();
     by_age.sort_unstable_by_key(|credential| (credential.created_at, end(credential)));

@@ -1,130 +1,134 @@
 //! The input of the production checks. It contains no name that the caller may not read.
 
-use model::{BackupRecord, Drill, MembershipState, ToleratedFailures};
-use model_types::{MemberRole, Minting, NodeId, Span, Time, TokenId};
-use raft_store::StorageState;
+use backup_store::messages::{BackupView, ContinuousView};
+use model::{BackupRecord, Drill, ToleratedFailures};
+use model_types::{ClusterId, KitId, Minting, NodeId, Span, Time, TokenId};
+use trust::Operators;
 use values::KekProtection;
 
-use super::expiry::ExpiringGroup;
-use crate::backup::ContinuousView;
-use crate::kek::KitSummary;
-use crate::protocol::NodeStatus;
-use crate::status::overview::ClusterStatus;
-use crate::status::poller::NodeView;
+use crate::expiry::ExpiringGroup;
 
 /// Increments take seconds, even across a change of leader.
-pub(super) const BACKUP_LAG_MAX: Span = Span(60_000);
+pub(crate) const BACKUP_LAG_MAX: Span = Span(60_000);
 
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
-pub(super) struct Facts {
-    pub(super) now: Time,
-    pub(super) members: Vec<MemberFacts>,
-    pub(super) survives: ToleratedFailures,
-    pub(super) has_exposed_keys: bool,
-    pub(super) kits: Vec<KitSummary>,
+pub(crate) struct Facts {
+    pub(crate) now: Time,
+    pub(crate) members: Vec<MemberFacts>,
+    pub(crate) survives: ToleratedFailures,
+    pub(crate) has_exposed_keys: bool,
+    pub(crate) kits: Vec<KitFacts>,
     /// When the oldest of `kits` was registered.
-    pub(super) first_kit_at: Option<Time>,
+    pub(crate) first_kit_at: Option<Time>,
     /// The newest complete backup.
-    pub(super) backup: Option<BackupRecord>,
-    pub(super) backup_interval: Option<Span>,
-    pub(super) backup_failure: Option<(NodeId, String)>,
-    pub(super) continuous: Option<ContinuousView>,
-    pub(super) foreign_backups: Vec<ForeignBackups>,
-    pub(super) backup_before_use: bool,
-    pub(super) drill: Option<Drill>,
-    pub(super) operator_threshold: u16,
+    pub(crate) backup: Option<BackupRecord>,
+    pub(crate) backup_interval: Option<Span>,
+    pub(crate) backup_failure: Option<(NodeId, String)>,
+    pub(crate) continuous: Option<ContinuousView>,
+    pub(crate) foreign_backups: Vec<ForeignBackups>,
+    pub(crate) backup_before_use: bool,
+    pub(crate) drill: Option<Drill>,
+    pub(crate) operator_threshold: u16,
     /// `None` if the caller may not read them.
-    pub(super) operator_keys: Option<Vec<[u8; 32]>>,
+    pub(crate) operator_keys: Option<Vec<[u8; 32]>>,
     /// Whether the operator key is the one that an automatic bootstrap generated.
-    pub(super) has_generated_operator: bool,
+    pub(crate) has_generated_operator: bool,
     /// The join token through which the bootstrap secret still admits nodes.
-    pub(super) bootstrap_join_token: Option<TokenId>,
-    pub(super) bootstrap_token: Option<BootstrapToken>,
-    pub(super) has_suspended_credentials: bool,
-    pub(super) minting: Minting,
-    pub(super) is_development: bool,
-    pub(super) has_sink: bool,
+    pub(crate) bootstrap_join_token: Option<TokenId>,
+    pub(crate) bootstrap_token: Option<BootstrapToken>,
+    pub(crate) has_suspended_credentials: bool,
+    pub(crate) minting: Minting,
+    pub(crate) is_development: bool,
+    pub(crate) has_sink: bool,
     /// An id is `None` if the caller may not read it.
-    pub(super) failing_sinks: Vec<Option<String>>,
-    pub(super) ca_expires_at: Option<Time>,
+    pub(crate) failing_sinks: Vec<Option<String>>,
+    pub(crate) ca_expires_at: Option<Time>,
     /// A CA is `None` if the caller may not list it.
-    pub(super) expiring_cas: Vec<Option<super::authorities::ExpiringCa>>,
+    pub(crate) expiring_cas: Vec<Option<crate::authorities::ExpiringCa>>,
     /// The number of CRLs that expire soon, because the leader cannot sign new ones.
-    pub(super) expiring_crls: usize,
+    pub(crate) expiring_crls: usize,
     /// The number of linked versions that are not destroyed.
-    pub(super) linked_versions: usize,
+    pub(crate) linked_versions: usize,
     /// The one node that the CRL's URL in new certificates leads to.
-    pub(super) crl_node: Option<String>,
-    pub(super) expiring: Vec<ExpiringGroup>,
+    pub(crate) crl_node: Option<String>,
+    pub(crate) expiring: Vec<ExpiringGroup>,
     /// The number of expiring credentials that are not in `expiring`.
-    pub(super) unnamed_expiring: usize,
+    pub(crate) unnamed_expiring: usize,
     /// The destructions and expiries that a restore or recovery has inherited.
-    pub(super) pending_erasures: Vec<model::PendingErasure>,
-    pub(super) unnamed_erasures: usize,
+    pub(crate) pending_erasures: Vec<model::PendingErasure>,
+    pub(crate) unnamed_erasures: usize,
 }
 
+/// What the leader's status and the members report about the cluster.
+#[derive(Debug)]
+pub struct ClusterReport {
+    pub cluster: ClusterId,
+    /// The members that are not removed.
+    pub members: Vec<MemberFacts>,
+    pub survives: ToleratedFailures,
+    pub has_exposed_keys: bool,
+    pub kits: Vec<KitFacts>,
+    pub backups: Option<BackupView>,
+    /// The shortest interval of any member's backup schedule.
+    pub backup_interval: Option<Span>,
+    /// Each member's newest backup that is not in the replicated state yet.
+    pub unrecorded_backups: Vec<BackupRecord>,
+    pub operators: Operators,
+    pub has_generated_operator: bool,
+    pub bootstrap_join_token: Option<TokenId>,
+}
+
+/// A recovery kit that the operators have signed.
+#[derive(Debug)]
+pub struct KitFacts {
+    pub id: KitId,
+    pub threshold: u16,
+    pub shares: u16,
+    /// Whether the kit can recover the active KEK.
+    pub escrowed: bool,
+}
+
+/// The state of one member.
 #[derive(Debug, Default)]
-pub(super) struct MemberFacts {
-    pub(super) id: NodeId,
-    pub(super) name: String,
-    pub(super) is_voter_without_zone: bool,
+pub struct MemberFacts {
+    pub id: NodeId,
+    pub name: String,
+    pub is_voter_without_zone: bool,
     /// The zone in which the member votes. An arbiter votes, and a standby does not.
-    pub(super) voting_zone: Option<String>,
-    pub(super) is_arbiter: bool,
+    pub voting_zone: Option<String>,
+    pub is_arbiter: bool,
     /// `None` if the member has no HSM token or did not respond.
-    pub(super) protection: Option<KekProtection>,
+    pub protection: Option<KekProtection>,
     /// Why the member did not respond.
-    pub(super) silence: Option<String>,
-    pub(super) hsm_failure: Option<String>,
-    pub(super) is_short_of_space: bool,
-    pub(super) warnings: Vec<String>,
+    pub silence: Option<String>,
+    pub hsm_failure: Option<String>,
+    pub is_short_of_space: bool,
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BootstrapToken {
+pub(crate) struct BootstrapToken {
     /// `None` if the caller may not read it.
-    pub(super) id: Option<TokenId>,
-    pub(super) is_caller: bool,
+    pub(crate) id: Option<TokenId>,
+    pub(crate) is_caller: bool,
 }
 
 /// The backups of a predecessor or successor of this cluster in one node's folder.
 #[derive(Debug)]
-pub(super) struct ForeignBackups {
-    pub(super) node: NodeId,
-    pub(super) count: u64,
+pub(crate) struct ForeignBackups {
+    pub(crate) node: NodeId,
+    pub(crate) count: u64,
     /// The first few names. Empty if the caller may not read them.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
 }
 
 impl Facts {
     /// The continuous backup, if it has the present state. Its time does not show that, because an
     /// idle cluster writes no increments.
-    pub(super) fn current_chain(&self) -> Option<&ContinuousView> {
+    pub(crate) fn current_chain(&self) -> Option<&ContinuousView> {
         self.continuous
             .as_ref()
             .filter(|chain| chain.complete_at.is_some() && chain.lag <= BACKUP_LAG_MAX)
-    }
-}
-
-impl MemberFacts {
-    pub(super) fn all(status: &ClusterStatus) -> Vec<Self> {
-        let member = |view: &NodeView| {
-            let report = view.status.as_ref().filter(|_| view.role != MemberRole::Arbiter);
-            Self {
-                id: view.node,
-                name: view.name.clone(),
-                is_voter_without_zone: view.votes && view.zone.is_none(),
-                voting_zone: view.zone.clone().filter(|_| view.votes),
-                is_arbiter: view.role == MemberRole::Arbiter,
-                protection: report.and_then(NodeStatus::protection),
-                silence: view.silence.clone(),
-                hsm_failure: report.and_then(|report| report.hsm_reason.clone()),
-                is_short_of_space: view.storage.is_some_and(|disk| disk.state != StorageState::Ok),
-                warnings: status.warnings.get(&view.node).cloned().unwrap_or_default(),
-            }
-        };
-        let present = status.nodes.iter().filter(|view| view.standing != MembershipState::Removed);
-        present.map(member).collect()
     }
 }

@@ -7,21 +7,19 @@ use std::collections::BTreeMap;
 
 use model::{ErasureCause, LifetimeKind, PendingErasure};
 use model_types::{Minting, Span, Time};
-use telemetry::Label;
 use values::{Finding, Severity};
 
-use super::authorities::ExpiringCa;
-use super::expiry::ExpiringGroup;
-use super::facts::{Facts, MemberFacts};
-use super::fixes::{self, PROBE_HSM, STATUS};
-use crate::status::condition::WarningKind;
+use crate::authorities::ExpiringCa;
+use crate::expiry::ExpiringGroup;
+use crate::facts::{Facts, MemberFacts};
+use crate::fixes::{self, PROBE_HSM, STATUS};
 
 const DRILL_AGE_MAX: Span = Span::from_hours(90 * 24);
 /// Every client must learn of a new CA, which takes long.
 const CA_NOTICE: Span = Span::from_hours(90 * 24);
 
 /// Returns the serious findings and then the warnings, each in the order in which to fix them.
-pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+pub(crate) fn findings(facts: &Facts) -> Vec<Finding> {
     let checks = [
         fault_tolerance,
         exposed_keys,
@@ -89,28 +87,27 @@ fn member(member: &MemberFacts) -> Vec<Finding> {
     all
 }
 
-/// A member sends a warning as one line that starts with its kind.
+/// A member sends a warning as one line that starts with its label in `strongroom_warnings`.
 fn member_warning(name: &str, line: &str) -> Finding {
-    let cause = |kind: WarningKind| line.strip_prefix(&format!("`{}`: ", kind.word()));
-    if let Some(cause) = cause(WarningKind::Seal) {
+    let cause = |setting: &str| line.strip_prefix(&format!("`{setting}`: "));
+    if let Some(cause) = cause("hsm.seal") {
         let message = format!("Do not stop {name} before you repair its seal: {cause}.");
         return serious("seal", &message, &PROBE_HSM.replace("probe", "reseal"));
     }
-    for (kind, id) in [
-        (WarningKind::HsmMismatch, "hsm_mismatch"),
-        (WarningKind::KekDispute, "hsm_mismatch"),
-        (WarningKind::KekShare, "hsm_mismatch"),
-        (WarningKind::KekRewrap, "rewrap_blocked"),
-        (WarningKind::StateDigest, "state_mismatch"),
+    for (setting, id) in [
+        ("hsm.mismatch", "hsm_mismatch"),
+        ("kek.dispute", "hsm_mismatch"),
+        ("kek.share", "hsm_mismatch"),
+        ("kek.rewrap", "rewrap_blocked"),
+        ("state.digest", "state_mismatch"),
     ] {
-        if let Some(cause) = cause(kind) {
+        if let Some(cause) = cause(setting) {
             let message =
                 format!("Node {name} reports that {cause}. Follow docs/operating/mismatches.md.");
             return serious(id, &message, STATUS);
         }
     }
-    let id =
-        if cause(WarningKind::Tls).is_some() { "expiring_certificate" } else { "node_warning" };
+    let id = if cause("tls").is_some() { "expiring_certificate" } else { "node_warning" };
     warning(id, &format!("Node {name} reports a warning. {line}."), STATUS)
 }
 

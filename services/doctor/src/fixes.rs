@@ -4,16 +4,16 @@
 use model::{CredentialLifetime, ErasureCause, LifetimeKind, PendingErasure};
 use model_types::Namespace;
 
-use super::facts::{BootstrapToken, Facts};
+use crate::facts::{BootstrapToken, Facts};
 
-pub(super) const STATUS: &str = "strongroom status";
-pub(super) const HEALTH: &str = "strongroom health --config /etc/strongroom/node.toml";
-pub(super) const PROBE_HSM: &str = "strongroom hsm probe --config /etc/strongroom/node.toml";
-pub(super) const TAKE_OVER: &str = "strongroom init --config /etc/strongroom/node.toml \
+pub(crate) const STATUS: &str = "strongroom status";
+pub(crate) const HEALTH: &str = "strongroom health --config /etc/strongroom/node.toml";
+pub(crate) const PROBE_HSM: &str = "strongroom hsm probe --config /etc/strongroom/node.toml";
+pub(crate) const TAKE_OVER: &str = "strongroom init --config /etc/strongroom/node.toml \
      --operator-key operator.pem --operator-key operator-2.pem --threshold 2";
 
 /// A command that needs the operators' signatures.
-pub(super) fn signed(facts: &Facts, command: &str) -> String {
+pub(crate) fn signed(facts: &Facts, command: &str) -> String {
     format!("strongroom {command} {}", operator_keys(facts.operator_threshold.into()))
 }
 
@@ -25,7 +25,7 @@ fn operator_keys(count: usize) -> String {
     (1..=count).map(option).collect::<Vec<_>>().join(" ")
 }
 
-pub(super) fn operator_threshold(facts: &Facts) -> String {
+pub(crate) fn operator_threshold(facts: &Facts) -> String {
     const OPERATORS: &str = "strongroom cluster operators";
     let Some(keys) = &facts.operator_keys else { return format!("{OPERATORS} show") };
     let mut keys: Vec<_> = keys.iter().map(hex::encode).collect();
@@ -41,7 +41,7 @@ pub(super) fn operator_threshold(facts: &Facts) -> String {
     )
 }
 
-pub(super) fn backup(facts: &Facts) -> String {
+pub(crate) fn backup(facts: &Facts) -> String {
     const BACKUP: &str = "strongroom backup --recipients-file backup.pub";
     match &facts.backup {
         Some(last) => format!("{BACKUP} --out backup-after-{}.age", last.index),
@@ -52,7 +52,7 @@ pub(super) fn backup(facts: &Facts) -> String {
     }
 }
 
-pub(super) fn drill(facts: &Facts) -> String {
+pub(crate) fn drill(facts: &Facts) -> String {
     let file = facts.backup.as_ref().and_then(|backup| backup.file.as_deref());
     let file = format!("./{}", file.unwrap_or("backup.age"));
     // A restore would use the increments, and the kit may not open the full backup without them.
@@ -73,7 +73,7 @@ pub(super) fn drill(facts: &Facts) -> String {
     format!("strongroom backup drill {source} --identity backup.key --record {}", shares.join(" "))
 }
 
-pub(super) fn bootstrap_token(token: BootstrapToken) -> String {
+pub(crate) fn bootstrap_token(token: BootstrapToken) -> String {
     let id = token.id.map_or_else(|| "bootstrap".to_owned(), |id| id.to_string());
     let revoke = format!("strongroom token revoke {id}");
     if !token.is_caller {
@@ -88,7 +88,7 @@ pub(super) fn bootstrap_token(token: BootstrapToken) -> String {
     )
 }
 
-pub(super) fn renew(credential: &CredentialLifetime) -> String {
+pub(crate) fn renew(credential: &CredentialLifetime) -> String {
     let CredentialLifetime { id, namespace, .. } = credential;
     let name = quote(&credential.name);
     let ttl = values::Span(credential.ttl.0);
@@ -107,7 +107,7 @@ pub(super) fn renew(credential: &CredentialLifetime) -> String {
     in_namespace(namespace, &command)
 }
 
-pub(super) fn cancel_erasure(
+pub(crate) fn cancel_erasure(
     PendingErasure { key, version, cause, .. }: &PendingErasure,
 ) -> String {
     let name = quote(&key.name);

@@ -2,6 +2,7 @@
 //! judges them.
 //!
 //! The node that received the request does this work, on top of the leader's status.
+#![forbid(unsafe_code)]
 
 mod authorities;
 mod expiry;
@@ -12,28 +13,21 @@ mod monitor;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use model::{
     BackupRecord, CredentialId, LifetimeKind, PendingErasure, Principal, Records, Token, view,
 };
-use model_types::{Namespace, NodeId, Right, Scope, Span, Time, TokenRole};
-use pipeline::{AuthorizationContext, Error, RequestContext};
+use model_types::{Namespace, Right, Scope, Time, TokenRole};
+use pipeline::{AuthorizationContext, CallerRequests, Error, LocalState, RequestContext};
 use values::Findings;
+use x509_parser::pem::parse_x509_pem;
 
-use self::expiry::ExpiringGroup;
-pub(crate) use self::expiry::ExpiryScanner;
-use self::facts::{BootstrapToken, Facts, ForeignBackups, MemberFacts};
-use crate::auto_bootstrap::auto_join_token_id;
-use crate::backup::{BackupRecorder, ScheduledBackups};
-use crate::cluster_ca::validity_period;
-use crate::handles::Handles;
-use crate::membership::roster::Roster;
-use crate::peer::client::PeerClient;
-use crate::protocol::{NodeFacts, PeerRpc};
-use crate::status::overview::ClusterStatus;
-use crate::status::poller::BROADCAST_TIMEOUT;
+use self::expiry::{ExpiringGroup, ExpiryScanner};
+use self::facts::{BootstrapToken, Facts, ForeignBackups};
+pub use self::facts::{ClusterReport, KitFacts, MemberFacts};
+pub use self::monitor::METRICS;
 
 /// The most groups of expiring credentials that get a finding of their own.
 const NAMED_GROUPS_MAX: usize = 20;
@@ -44,33 +38,45 @@ const ERASURE_CANDIDATES_MAX: usize = 2_000;
 /// How many tokens with the name `bootstrap` are examined.
 const BOOTSTRAP_CANDIDATES_MAX: usize = 1_000;
 
-/// Serves the findings of `strongroom doctor`, and publishes the related metrics.
-#[derive(Debug)]
+/// What the metrics need from the cluster service. For findings, the caller passes a [`ClusterReport`].
+pub trait RecoveryKitSource: Debug + Send + Sync {
+    /// Counts the kits that the operators have signed, and that can recover the active KEK.
+    fn covering_kits(&self) -> Result<usize, Error>;
+}
+
+/// Serves the findings of `strongroom doctor`, and publishes the related metrics. Clones share state.
+#[derive(Clone, Debug)]
 pub struct Doctor {
-    pub(crate) handles: Handles,
-    pub(crate) roster: Arc<Roster>,
-    pub(crate) peer_client: PeerClient,
-    pub(crate) slot: hsm::Slot,
-    pub(crate) recorder: Arc<BackupRecorder>,
-    pub(crate) scheduled: ScheduledBackups,
-    pub(crate) expiries: ExpiryScanner,
+    local: LocalState,
+    requests: CallerRequests,
+    kits: Arc<dyn RecoveryKitSource>,
+    expiries: ExpiryScanner,
 }
 
 impl Doctor {
-    /// Returns the findings for a caller to whom the leader has just shown `status`. `crl_url` is
-    /// the start of the URL that this node writes into certificates.
+    pub fn new(
+        local: LocalState,
+        requests: CallerRequests,
+        kits: Arc<dyn RecoveryKitSource>,
+    ) -> Self {
+        Self { expiries: ExpiryScanner::new(local.clone()), local, requests, kits }
+    }
+
+    /// Returns the findings for a caller to whom the leader has just shown the status in `report`.
+    /// `crl_url` is the start of the URL that this node writes into certificates.
     pub async fn findings(
         &self,
         context: &mut RequestContext,
-        status: &ClusterStatus,
+        report: ClusterReport,
         failing_sinks: Vec<String>,
         crl_url: Option<&str>,
     ) -> Result<Findings, Error> {
-        let nodes = self.all_node_facts().await;
-        let backup = self.newest_backup(status, &nodes)?;
+        let recorded = self.local.read(|view| view::newest_backup(view))?;
+        let known = report.unrecorded_backups.into_iter().chain(recorded);
+        let own = known.filter(|backup| backup.cluster == report.cluster);
+        let backup = own.max_by_key(BackupRecord::recency);
         let expiring = self.expiries.list().await?;
-        let operators = self.roster.pinned().operators.clone();
-        let facts = self.handles.requests.read_authenticated_locally(context, |authz| {
+        let facts = self.requests.read_authenticated_locally(context, |authz| {
             let may = |right| authz.is_allowed(right, &Scope::Cluster);
             let sees_file = may(Right::MakeBackup)? || may(Right::ReadAudit)?;
             let sees_sinks = may(Right::ListAuditSinks)?;
@@ -79,8 +85,6 @@ impl Doctor {
                 Some(next) => Some(next.authority),
                 None => view::cluster_ca(authz)?,
             };
-            let validity = authority.and_then(|ca| validity_period(&ca.certificate_pem));
-            let intervals = nodes.values().filter_map(|node| node.backup_interval_ms);
             let mut expiring_cas = Vec::new();
             for ca in authorities::expiring_cas(authz, authz.now())? {
                 let is_visible =
@@ -88,7 +92,7 @@ impl Doctor {
                 expiring_cas.push(is_visible.then_some(ca));
             }
             let (pending_erasures, unnamed_erasures) = pending_erasures(authz)?;
-            let backups = status.backups.as_ref();
+            let backups = report.backups.as_ref();
             let foreign = backups.iter().flat_map(|backups| &backups.foreign_backups);
             let foreign = foreign.map(|(node, count, names)| ForeignBackups {
                 node: *node,
@@ -97,16 +101,16 @@ impl Doctor {
             });
             Ok(Facts {
                 now: authz.now(),
-                members: MemberFacts::all(status),
-                survives: status.survives,
-                has_exposed_keys: !status.exposed_keys.is_empty(),
-                kits: status.kits.clone(),
+                members: report.members,
+                survives: report.survives,
+                has_exposed_keys: report.has_exposed_keys,
+                kits: report.kits,
                 first_kit_at: view::kits(authz)?.iter().map(|kit| kit.pinned_at).min(),
                 backup: backup.map(|backup| BackupRecord {
                     file: backup.file.filter(|_| sees_file),
                     ..backup
                 }),
-                backup_interval: intervals.min().map(Span),
+                backup_interval: report.backup_interval,
                 backup_failure: backups.and_then(|backups| backups.failed.clone()),
                 continuous: backups
                     .and_then(|backups| backups.continuous.clone())
@@ -114,17 +118,10 @@ impl Doctor {
                 foreign_backups: foreign.collect(),
                 backup_before_use: view::backup_before_use(authz)?,
                 drill: view::last_drill(authz)?,
-                operator_threshold: operators.threshold,
-                operator_keys: may(Right::ShowOperators)?.then_some(operators.keys),
-                has_generated_operator: status
-                    .installation
-                    .as_ref()
-                    .is_some_and(|installation| installation.operator_made),
-                bootstrap_join_token: status
-                    .installation
-                    .as_ref()
-                    .and_then(|installation| installation.grant.as_ref())
-                    .map(|_| auto_join_token_id(status.lineage)),
+                operator_threshold: report.operators.threshold,
+                operator_keys: may(Right::ShowOperators)?.then_some(report.operators.keys),
+                has_generated_operator: report.has_generated_operator,
+                bootstrap_join_token: report.bootstrap_join_token,
                 bootstrap_token: bootstrap_token(authz)?,
                 has_suspended_credentials: !view::suspended_credentials(authz, None, 1)?.is_empty(),
                 minting: view::minting(authz)?,
@@ -134,7 +131,7 @@ impl Doctor {
                     .into_iter()
                     .map(|id| sees_sinks.then_some(id))
                     .collect(),
-                ca_expires_at: validity.map(|(_, end)| Time(end.saturating_mul(1000))),
+                ca_expires_at: authority.and_then(|ca| expiry_time(&ca.certificate_pem)),
                 expiring,
                 expiring_cas,
                 expiring_crls: authorities::expiring_crls(authz, authz.now())?,
@@ -147,30 +144,12 @@ impl Doctor {
         })?;
         Ok(Findings { findings: findings::findings(&facts) })
     }
+}
 
-    async fn all_node_facts(&self) -> BTreeMap<NodeId, NodeFacts> {
-        let peers = self.peer_client.broadcast_rpc(|| PeerRpc::Facts, BROADCAST_TIMEOUT).await;
-        peers.into_iter().chain([(self.handles.local.node_id(), self.node_facts())]).collect()
-    }
-
-    pub(crate) fn node_facts(&self) -> NodeFacts {
-        NodeFacts {
-            hsm_model: self.slot.info().model,
-            backup_interval_ms: self.scheduled.status().interval_ms,
-            unrecorded_backup: self.recorder.newest_pending(),
-        }
-    }
-
-    fn newest_backup(
-        &self,
-        status: &ClusterStatus,
-        nodes: &BTreeMap<NodeId, NodeFacts>,
-    ) -> Result<Option<BackupRecord>, Error> {
-        let recorded = self.handles.local.read(|view| view::newest_backup(view))?;
-        let unrecorded = nodes.values().filter_map(|node| node.unrecorded_backup.clone());
-        let all = unrecorded.chain(recorded);
-        Ok(all.filter(|backup| backup.cluster == status.cluster).max_by_key(BackupRecord::recency))
-    }
+fn expiry_time(certificate_pem: &str) -> Option<Time> {
+    let (_, pem) = parse_x509_pem(certificate_pem.as_bytes()).ok()?;
+    let seconds = u64::try_from(pem.parse_x509().ok()?.validity().not_after.timestamp()).ok()?;
+    Some(Time(seconds.saturating_mul(1000)))
 }
 
 /// Returns the groups to name, and the number of credentials in the others.

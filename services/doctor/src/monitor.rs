@@ -2,26 +2,38 @@
 //!
 //! Only the leader publishes them, because a partitioned node would keep exporting stale values.
 
-use std::sync::Arc;
-
 use model::{Records, StateReadError, view};
 use model_types::{ApprovalId, LongWait, Time};
 use pipeline::Error;
+use telemetry::{DynamicVec, Gauge};
 
-use super::Doctor;
-use crate::kek::kit_summaries;
-use crate::metrics::{
-    APPROVALS_OLDEST, APPROVALS_WAITING, CAS_EXPIRING, CREDENTIALS_EXPIRING, CRLS_EXPIRING,
-    RECOVERY_KITS,
-};
+use crate::Doctor;
+
+telemetry::metrics! {
+    /// Recovery kits that can recover the active KEK. Only on the leader.
+    RECOVERY_KITS: DynamicVec<Gauge> = "strongroom_recovery_kits";
+    /// Long-lived credentials and client certificates that expire soon and have no replacement. Only
+    /// on the leader.
+    CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
+    /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
+    CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
+    /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
+    /// leader.
+    CRLS_EXPIRING: DynamicVec<Gauge> = "strongroom_crls_expiring";
+    /// Requests that need more approvals. Only on the leader.
+    APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
+    /// The age of the oldest request that needs more approvals, or 0. Only on the leader.
+    APPROVALS_OLDEST: DynamicVec<Gauge> = "strongroom_approvals_oldest_age_seconds";
+}
 
 const PUBLISH_INTERVAL: LongWait = LongWait::from_secs(5);
 
 impl Doctor {
-    pub(crate) async fn publish_metrics(self: Arc<Self>) {
-        let mut leader = self.handles.local.watch_leader();
+    /// The background task that publishes the metrics.
+    pub async fn publish_metrics(self) {
+        let mut leader = self.local.watch_leader();
         loop {
-            if !self.handles.local.is_leader() {
+            if !self.local.is_leader() {
                 for gauge in [
                     &RECOVERY_KITS,
                     &CAS_EXPIRING,
@@ -43,13 +55,8 @@ impl Doctor {
     }
 
     async fn publish(&self) -> Result<(), Error> {
-        let local = &self.handles.local;
-        let (kits, escrow) = local.read(|view| {
-            let active = pipeline::active_epoch(view)?.epoch;
-            Ok::<_, Error>((view::kits(view)?, view::escrow(view, active)?))
-        })?;
-        let kits = kit_summaries(&self.roster.pinned(), &kits, &escrow);
-        RECOVERY_KITS.of(&[]).set(kits.iter().filter(|kit| kit.escrowed).count());
+        let local = &self.local;
+        RECOVERY_KITS.of(&[]).set(self.kits.covering_kits()?);
 
         let now = local.now();
         let mut waiting = Vec::new();
@@ -63,8 +70,8 @@ impl Doctor {
 
         CAS_EXPIRING
             .of(&[])
-            .set(local.read(|view| super::authorities::expiring_cas(view, now))?.len());
-        CRLS_EXPIRING.of(&[]).set(local.read(|view| super::authorities::expiring_crls(view, now))?);
+            .set(local.read(|view| crate::authorities::expiring_cas(view, now))?.len());
+        CRLS_EXPIRING.of(&[]).set(local.read(|view| crate::authorities::expiring_crls(view, now))?);
         let expiring = self.expiries.list().await?;
         CREDENTIALS_EXPIRING.of(&[]).set(expiring.iter().map(|group| group.count).sum::<usize>());
         Ok(())

@@ -1,14 +1,13 @@
 //! Provokes each finding from the facts of a cluster that has none.
 
+use backup_store::messages::ContinuousView;
 use model::{
     BackupContents, BackupKind, CredentialLifetime, Drill, RecordDrill, ToleratedFailures,
 };
-use model_types::{ClusterId, KitId, MachineId, Minting, TokenId};
+use model_types::{ClusterId, KitId, MachineId, Minting, NodeId, Span, TokenId};
 use values::KekProtection::{AtRest, Hsm, KmsSealed, Software};
 
 use super::*;
-use crate::KitSummary;
-use crate::backup::ContinuousView;
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 const NOW: Time = Time(1000 * DAY);
@@ -48,13 +47,7 @@ fn healthy() -> Facts {
         members: (1..=3).map(member).collect(),
         survives: ToleratedFailures { nodes: 1, zones: 1 },
         has_exposed_keys: false,
-        kits: vec![KitSummary {
-            id: KIT,
-            name: "k".into(),
-            threshold: 2,
-            shares: 3,
-            escrowed: true,
-        }],
+        kits: vec![KitFacts { id: KIT, threshold: 2, shares: 3, escrowed: true }],
         first_kit_at: Some(Time(0)),
         backup: Some(backup),
         backup_interval: None,

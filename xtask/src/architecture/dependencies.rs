@@ -32,8 +32,10 @@ const SERVICES: &[&str] = &[
     "services/access",
     "services/approvals",
     "services/audit",
+    "services/backups",
     "services/certificates",
     "services/cluster",
+    "services/doctor",
     "services/evidence",
     "services/keys",
 ];

@@ -3,15 +3,14 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use backup_store::messages::{ChainReport, ChainRpc, WriterFailure};
 use model::{ChainHead, view};
 use pipeline::Error;
 use tokio::time::{Instant, sleep};
 
 use super::{CurrentChain, IncrementWriter, changes_lost};
-use crate::lock::lock;
+use crate::lock;
 use crate::metrics::{BACKUP_CHAINS_LOST, BACKUP_INCREMENT_FAILURES};
-use crate::protocol::{ChainReport, ChainRpc, PeerRpc, WriterFailure};
-use crate::status::poller::BROADCAST_TIMEOUT;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause after an increment, so that a burst of changes needs few files. There is none with
@@ -54,7 +53,7 @@ struct Task<'a> {
 }
 
 impl IncrementWriter {
-    pub(in crate::backup) async fn run(&self) {
+    pub(crate) async fn run(&self) {
         let mut leader = self.service.handles.local.watch_leader();
         let advanced = (0, Instant::now());
         let mut task =
@@ -242,9 +241,7 @@ impl Task<'_> {
 
     /// Returns whether the writer accepted the request.
     async fn call_writer(&self, head: ChainHead, request: ChainRpc) -> bool {
-        let peers = &self.writer.service.peer_client;
-        let request = PeerRpc::Chain(request);
-        peers.rpc_with_timeout::<()>(head.writer, &request, BROADCAST_TIMEOUT).await.is_ok()
+        self.writer.service.handles.cluster.try_send(head.writer, request).await
     }
 }
 

@@ -288,7 +288,7 @@ pub(crate) fn is_valid_at(chain_pem: &str, now: Time) -> bool {
 }
 
 /// Returns the leaf certificate's validity period in Unix seconds.
-pub(crate) fn validity_period(chain_pem: &str) -> Option<(u64, u64)> {
+fn validity_period(chain_pem: &str) -> Option<(u64, u64)> {
     let pem = Pem::iter_from_buffer(chain_pem.as_bytes()).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;
     let validity = certificate.validity();

@@ -7,9 +7,8 @@ use pipeline::Error;
 use transport::{PeerCaller, PeerRejection};
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
-use crate::backup::{BackupReason, BackupRecorder, ScheduledBackups};
+use crate::backups::ConnectedBackups;
 use crate::cluster_ca::CertificateManager;
-use crate::doctor::Doctor;
 use crate::handles::Handles;
 use crate::kek::RewrapChecker;
 use crate::leadership::PreferredZone;
@@ -18,8 +17,8 @@ use crate::membership::joining::{AdmissionHandler, JoinHandler};
 use crate::peer::discovery::AddressDiscovery;
 use crate::peer::reporter::{MemberReport, MemberReporter};
 use crate::protocol::{
-    ConditionRpc, DigestReport, MESSAGE_PREFIX, MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX,
-    ScalingRpc, encode_response,
+    ConditionRpc, DigestReport, MESSAGE_PREFIX, MemberRequest, MemberResponse, NodeFacts, PeerRpc,
+    RPC_PREFIX, ScalingRpc, encode_response,
 };
 use crate::purge::PurgeService;
 use crate::status::condition::NodeCondition;
@@ -33,9 +32,8 @@ pub struct PeerHandler {
     pub(crate) certificates: CertificateManager,
     pub(crate) admissions: AdmissionHandler,
     pub(crate) join_handler: JoinHandler,
-    pub(crate) backups: ScheduledBackups,
-    pub(crate) backup_recorder: Arc<BackupRecorder>,
-    pub(crate) doctor: Arc<Doctor>,
+    pub(crate) backups: ConnectedBackups,
+    pub(crate) slot: hsm::Slot,
     pub(crate) purges: Arc<PurgeService>,
     pub(crate) drain: DrainCoordinator,
     pub(crate) takeover: OperatorTakeover,
@@ -120,7 +118,7 @@ impl PeerHandler {
             MemberRequest::LogStart => {
                 Ok(MemberResponse::LogStart { from: self.condition.log_start_index() })
             }
-            MemberRequest::MakeBackup => self.backups.begin(BackupReason::Schedule).map(done),
+            MemberRequest::MakeBackup => self.backups.begin().map(done),
         }
     }
 
@@ -161,21 +159,29 @@ impl PeerHandler {
                 encode_response::<()>(Err(Error::Forbidden))
             }
             PeerRpc::RecordBackup(backup) => {
-                encode_response(self.backup_recorder.commit(from, *backup).await)
+                encode_response(self.backups.commit_record(from, *backup).await)
             }
             PeerRpc::RecordPurge { through, has_old_data } => {
                 encode_response(self.purges.commit(from, through, has_old_data).await)
             }
-            PeerRpc::Chain(rpc) => Box::pin(self.backups.handle(from, rpc)).await,
+            PeerRpc::Chain(rpc) => encode_response(self.backups.handle(from, rpc).await),
             PeerRpc::CheckRewrap(check) => encode_response(self.rewrap_checker.handle(check).await),
             PeerRpc::SuspendToken => encode_response(self.rewrap_checker.suspend_token(from)),
             PeerRpc::RejectShare(epoch) => {
                 encode_response(self.reporter.record_rejected_share(from, epoch))
             }
             PeerRpc::Digests => encode_response(Ok(DigestReport::of(&self.handles.replica))),
-            PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
+            PeerRpc::Facts => encode_response(Ok(self.facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })
+    }
+
+    pub(crate) fn facts(&self) -> NodeFacts {
+        NodeFacts {
+            hsm_model: self.slot.info().model,
+            backup_interval_ms: self.backups.status().interval_ms,
+            unrecorded_backup: self.backups.newest_unrecorded(),
+        }
     }
 
     /// Handles a request on the join channel, where the caller may not be a cluster member.

@@ -1,5 +1,6 @@
 //! Pins the bytes of the messages that nodes exchange to join, monitor and leave a cluster.
 
+use backup_store::messages::{ChainResponse, ChainStatus};
 use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -7,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::rpc::RpcResponse;
 use super::{
     AddressCheck, Delegation, DrainResponse, JoinRequest, JoinResponse, MESSAGE_PREFIX,
-    MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX,
+    MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX, encode_response,
 };
 
 struct Postcard;
@@ -49,7 +50,7 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<()>>("rpc.record_purge.response");
     suite.message::<RpcResponse<AddressCheck>>("rpc.relay.response");
     suite.message::<RpcResponse<()>>("rpc.chain.response");
-    suite.message::<RpcResponse<super::ChainStatus>>("rpc.chain_status.response");
+    suite.message::<RpcResponse<ChainStatus>>("rpc.chain_status.response");
     suite.message::<RpcResponse<Option<bool>>>("rpc.sees_chain.response");
     suite.message::<RpcResponse<bool>>("rpc.shares_chain.response");
     suite.message::<RpcResponse<Vec<bool>>>("rpc.check_rewrap.response");
@@ -64,4 +65,14 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<trust::NamesStatement>("statement.names");
 
     suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
+}
+
+#[test]
+fn a_chain_response_is_encoded_as_its_content() {
+    let encode = |response: ChainResponse| encode_response(Ok(response));
+    let status = golden::sample::<ChainStatus>();
+    assert_eq!(encode(ChainResponse::Done), encode_response(Ok(())));
+    assert_eq!(encode(ChainResponse::Status(status.clone())), encode_response(Ok(status)));
+    assert_eq!(encode(ChainResponse::SeesChain(Some(true))), encode_response(Ok(Some(true))));
+    assert_eq!(encode(ChainResponse::Shares(true)), encode_response(Ok(true)));
 }

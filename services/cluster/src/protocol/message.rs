@@ -3,11 +3,11 @@
 //! A report always concerns its sender, so one member cannot speak for another. Requests that
 //! change the state go to the leader, which proposes the change.
 
+use backup_store::messages::BackupStatus;
 use model_types::{Epoch, NodeId, Time};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::backup::BackupStatus;
 use super::node::{NodeRecovery, NodeStatus};
 
 /// The first byte of a request between members that identifies it as a `MemberRequest`.

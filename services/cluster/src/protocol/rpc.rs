@@ -1,6 +1,7 @@
 //! The RPCs between members that each have their own response type. New RPCs belong here, and not
 //! in [`MemberRequest`](super::MemberRequest).
 
+use backup_store::messages::ChainRpc;
 use model_types::{Epoch, KekId, NodeId, Revision, TokenId};
 use pipeline::Error;
 use raft_store::Replica;
@@ -9,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use trust::{AdmissionGrant, OperatorsLink};
 use wrapping::RewrappedKey;
 
-use super::backup::ChainRpc;
 use super::drain::DrainRpc;
 use super::location::AddressAnnouncement;
 
@@ -71,12 +71,12 @@ pub(crate) struct RewrapCheck {
 
 /// What `doctor` needs to know about a member besides its status.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(crate) struct NodeFacts {
+pub struct NodeFacts {
     /// The manufacturer and model of the HSM token. Only release 0.5 reads it.
     pub(crate) hsm_model: String,
-    pub(crate) backup_interval_ms: Option<u64>,
+    pub backup_interval_ms: Option<u64>,
     /// The member's newest backup that is not in the replicated state yet.
-    pub(crate) unrecorded_backup: Option<model::BackupRecord>,
+    pub unrecorded_backup: Option<model::BackupRecord>,
 }
 
 /// Requests to the leader when operators take control of an auto-bootstrapped cluster.

@@ -224,7 +224,7 @@ impl NodeCondition {
         &self.0.readiness_probes
     }
 
-    pub(crate) fn warnings(&self) -> &Warnings {
+    pub fn warnings(&self) -> &Warnings {
         &self.0.warnings
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use backup_store::messages::BackupView;
 use model::{
     Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, MembershipState,
     PurgeState, ResidualCopies, Succession, ToleratedFailures, view,
@@ -14,7 +15,7 @@ use pipeline::{AuthorizationContext, Error, ReadCluster, ReadResponse, RequestCo
 use serde::{Deserialize, Serialize};
 
 use crate::auto_bootstrap::{AutoAdmission, AutoBootstrapStatus};
-use crate::backup::{BackupView, ScheduledBackups};
+use crate::backups::ConnectedBackups;
 use crate::exposures::ExposureView;
 use crate::handles::Handles;
 use crate::kek::{
@@ -39,7 +40,7 @@ pub struct StatusService {
     pub(crate) upgrade: Upgrade,
     pub(crate) damaged: DamagedVersions,
     pub(crate) drain: DrainCoordinator,
-    pub(crate) backups: ScheduledBackups,
+    pub(crate) backups: ConnectedBackups,
     pub(crate) auto_admission: AutoAdmission,
     pub(crate) standbys: StandbyMonitor,
 }

@@ -5,6 +5,7 @@ mod damage;
 use std::fs;
 use std::io::Read;
 
+use backup_service::{BackupReason, BackupSchedule};
 use backup_store::{
     BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
 };
@@ -13,7 +14,6 @@ use crypto::kit::KitPrivateKey;
 use model::{BackupProgress, ChainHead, LifecycleStep, Records};
 
 use super::*;
-use crate::backup::BackupReason;
 
 /// Reads the backup settings that [`BackupCluster::configure`] wrote beside a node's directory.
 pub(super) fn schedule_of(node_directory: &Path) -> Option<BackupSchedule> {
@@ -140,7 +140,7 @@ impl BackupCluster {
     }
 
     async fn check_shared(&self) -> Result<(), Error> {
-        let backups = &self.cluster.leader().peer_handler.backups;
+        let backups = &self.cluster.leader().backups;
         backups.check_shared_destination(Instant::now() + TEST_TIMEOUT).await
     }
 }
@@ -284,7 +284,7 @@ async fn an_outage_resumes_the_chain_and_a_loss_replaces_it() {
     let first = test.settle().await;
     fs::rename(test.path("backups"), test.path("unmounted")).unwrap();
     test.cluster.create_key("a").await;
-    let backups = test.cluster.leader().peer_handler.backups.clone();
+    let backups = test.cluster.leader().backups.clone();
     let has_failed = async {
         while backups.view().await.unwrap().continuous.unwrap().failure.is_none() {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -310,7 +310,7 @@ async fn an_outage_resumes_the_chain_and_a_loss_replaces_it() {
     test.restart(NodeId(1)).await;
     test.create_key("c").await;
     assert_eq!(test.stored_keys("backups"), ["a", "b", "c"], "for the new recipient");
-    let is_done = |cluster: &TestCluster| !cluster.leader().peer_handler.backups.status().running;
+    let is_done = |cluster: &TestCluster| !cluster.leader().backups.status().running;
     test.cluster.wait_until("the retention has run", is_done).await;
     assert_eq!(test.chains("backups").len(), 2, "an extra backup deletes no recent one");
     test.cluster.stop().await;
@@ -339,7 +339,7 @@ async fn backup_before_use_notices_a_wrong_folder_and_a_dropped_kit() {
         test.configure_for(stray, folder, recipient);
         test.restart(stray).await;
         test.settle().await;
-        let backups = &test.cluster.nodes[&stray.0].peer_handler.backups;
+        let backups = &test.cluster.nodes[&stray.0].backups;
         backups.begin(BackupReason::Schedule).unwrap();
         test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
         let (_, failure) = backups.status().failed.expect(folder);
@@ -353,7 +353,7 @@ async fn backup_before_use_notices_a_wrong_folder_and_a_dropped_kit() {
     let [leader, followers @ ..] = test.cluster.leader_first();
     let absent = followers.into_iter().find(|node| *node != stray).unwrap();
     let stopped = test.cluster.stop_node(absent).await;
-    let backups = &test.cluster.nodes[&leader.0].peer_handler.backups;
+    let backups = &test.cluster.nodes[&leader.0].backups;
     backups.begin(BackupReason::Schedule).unwrap();
     test.cluster.wait_until("the backup ends", |_| !backups.status().running).await;
     assert!(test.settle().await.base_index > base_index, "{:?}", backups.status());

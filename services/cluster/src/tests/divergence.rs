@@ -1,5 +1,6 @@
 //! Tests what the cluster does when one replica's state differs from the others'.
 
+use backup_service::BackupReason;
 use backup_store::Selection;
 use model::Records;
 use model_types::LongWait;
@@ -69,7 +70,7 @@ async fn a_changed_replica_is_named_only_by_a_majority_and_then_only_votes() {
     assert!(!node.condition.is_ready() && !node.condition.is_fit_to_lead());
     let context = cluster.request_context(Action::MakeBackup);
     let recipient = crypto::backup::Identities::generate().recipients()[0].to_string();
-    let download = node.backups.stream(&context, &[recipient], None).await;
+    let download = node.backups.service().stream(&context, &[recipient], None).await;
     assert!(matches!(download, Err(Error::NotLeader { .. })), "{download:?}");
 
     // If it is made the leader, it hands over.
@@ -109,12 +110,12 @@ async fn a_backup_from_a_changed_replica_is_replaced() {
     let third_info = test.cluster.stop_node(third).await;
     test.cluster.start_again(&changed_info).await;
     test.cluster.create_key("first").await;
-    let backups = test.cluster.nodes[&changed.0].peer_handler.backups.clone();
+    let backups = test.cluster.nodes[&changed.0].backups.clone();
     let has_extra_record = |test: &BackupCluster| {
         let backup = test.read("backups", Selection::default()).ok()?;
         Some(backup.records.get(&EXTRA_RECORD).unwrap().is_some())
     };
-    backups.begin(backup::BackupReason::NewChain).unwrap();
+    backups.begin(BackupReason::NewChain).unwrap();
     let is_written =
         |_: &TestCluster| !backups.status().running && has_extra_record(&test) != Some(false);
     test.cluster.wait_until("the backup is wrong", is_written).await;
@@ -128,7 +129,7 @@ async fn a_backup_from_a_changed_replica_is_replaced() {
     };
     test.cluster.wait_until("a healthy member has written a backup", is_replaced).await;
 
-    backups.begin(backup::BackupReason::Schedule).unwrap();
+    backups.begin(BackupReason::Schedule).unwrap();
     test.cluster.wait_until("the attempt has ended", |_| !backups.status().running).await;
     assert!(backups.status().failed.unwrap().1.contains("state differs"));
     test.cluster.stop().await;

@@ -12,7 +12,8 @@ impl TestCluster {
     pub(super) async fn finding(&self, id: &str) -> Option<values::Finding> {
         let context = &mut self.request_context(Action::ShowCluster);
         let status = self.leader().overview.show(context).await.unwrap().value;
-        let all = self.leader().doctor.findings(context, &status, Vec::new(), None).await.unwrap();
+        let report = doctor_glue::cluster_report(self.leader(), status).await;
+        let all = self.leader().doctor.findings(context, report, Vec::new(), None).await.unwrap();
         all.findings.into_iter().find(|finding| finding.id == id)
     }
 
@@ -27,7 +28,13 @@ async fn an_interrupted_download_is_known_but_does_not_count() {
     let cluster = TestCluster::single_node().await;
     let download = async || {
         let context = cluster.request_context(Action::MakeBackup);
-        cluster.leader().backups.stream(&context, &[RECIPIENT.into()], None).await.unwrap()
+        cluster
+            .leader()
+            .backups
+            .service()
+            .stream(&context, &[RECIPIENT.into()], None)
+            .await
+            .unwrap()
     };
     drop(download().await);
     cluster.wait_until("the start is recorded", |cluster| !cluster.backup_kinds().is_empty()).await;

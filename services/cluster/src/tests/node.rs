@@ -1,5 +1,8 @@
 //! A test node, assembled from the same components as the real server.
 
+use backup_service::ScheduledBackups;
+use doctor_service::Doctor;
+
 use super::*;
 use crate::cluster::until_stopped;
 use crate::handles::Handles;
@@ -7,6 +10,8 @@ use crate::testing::{NodeOptions, NodeParts};
 
 pub(super) struct TestNode {
     pub(super) services: ClusterServices,
+    pub(super) backups: ScheduledBackups,
+    pub(super) doctor: Doctor,
     pub(super) handles: Handles,
     pub(super) unwrapper: Unwrapper,
     pub(super) peers: Peers,
@@ -139,9 +144,14 @@ pub(super) async fn assemble_with(
     let NodeParts { roster, peers, handles, pipeline, unwrapper, services } =
         node.assemble().await?;
     bootstrap(&handles.replica).await;
-    let pipeline::Pipeline { local, requests, operations, system, recorder } = pipeline;
+    let pipeline::Pipeline { local, requests, operations, system, recorder } = pipeline.clone();
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
     let keys = KeyService::new(local, requests, operations, system, unwrapper.clone(), cache);
+    let backups = backup_glue::new_backup_service(&services);
+    if let Some(schedule) = schedule {
+        backups.configure(schedule);
+    }
+    let doctor = doctor_glue::new_doctor(&pipeline, &services);
     let stop_transport = CancellationToken::new();
     let is_raft_only = Arc::<AtomicBool>::default();
     let cut_links = Arc::<CutLinks>::default();
@@ -161,14 +171,19 @@ pub(super) async fn assemble_with(
     let (stop, stopped) = watch::channel(false);
     let options = TaskOptions {
         election_max,
-        schedule,
         certificate: Some(CertificateOptions::default()),
         ..TaskOptions::default()
     };
     services.run(&options, &stopped);
+    if !handles.local.node().is_arbiter() {
+        tokio::spawn(backups.clone().run(stopped.clone()));
+        tokio::spawn(until_stopped(&stopped, doctor.clone().publish_metrics()));
+    }
     tokio::spawn(until_stopped(&stopped, keys.clone().run_maintenance()));
     Ok(TestNode {
         services,
+        backups,
+        doctor,
         handles: Arc::new(handles),
         unwrapper,
         peers,

@@ -4,8 +4,8 @@ use model_types::{NodeId, Span};
 use values::Finding;
 
 use super::{counted, serious, time, warning};
-use crate::doctor::facts::{BACKUP_LAG_MAX, Facts, ForeignBackups};
-use crate::doctor::fixes::{self, STATUS};
+use crate::facts::{BACKUP_LAG_MAX, Facts, ForeignBackups};
+use crate::fixes::{self, STATUS};
 
 const BACKUP_AGE_MAX: Span = Span::from_hours(2 * 24);
 

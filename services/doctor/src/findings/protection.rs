@@ -4,8 +4,8 @@ use values::Finding;
 use values::KekProtection::{AtRest, KmsSealed, Software};
 
 use super::{member_names, warning};
-use crate::doctor::facts::Facts;
-use crate::doctor::fixes::{PROBE_HSM, STATUS};
+use crate::facts::Facts;
+use crate::fixes::{PROBE_HSM, STATUS};
 
 pub(super) fn software_hsm(facts: &Facts) -> Option<Finding> {
     let names = member_names(facts, |member| member.protection == Some(Software))?;
