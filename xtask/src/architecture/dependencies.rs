@@ -28,30 +28,23 @@ const LAYERS: [&str; 12] = [
 /// Test and build tools. They may depend on any crate, and the product must not depend on them.
 const TOOLS: [&str; 4] = ["benches", "chaos-tests", "services/fixture", "xtask"];
 
-const SERVICES: &[&str] = &[
-    "services/access",
-    "services/approvals",
-    "services/audit",
-    "services/backups",
-    "services/certificates",
-    "services/cluster",
-    "services/doctor",
-    "services/evidence",
-    "services/keys",
-];
+/// The libraries that services share. Every other crate under `services` is a service.
+const SERVICE_LIBRARIES: &str = "services/lib";
 
 /// Crate dependencies that are forbidden even though the layer order would allow them. Each tuple
 /// lists the dependent folders, the folders they must not use, and the reason.
-const FORBIDDEN: [(&[&str], &[&str], &str); 7] = [
+const FORBIDDEN: [(&[&str], &[&str], &str); 5] = [
     (
         &["api", "protocols", "console"],
         &["services", "raft-store", "crypto/hsm"],
         "a protocol only calls the gateway",
     ),
     (&["gateway"], &["crypto/hsm"], "only services use the HSM"),
-    (SERVICES, SERVICES, "services are independent of each other"),
-    (&["services/backup-store"], SERVICES, "a restore reads backups without a running cluster"),
-    (&["services/evidence"], &["services/wrapping", "crypto"], "evidence needs no key material"),
+    (
+        &["services/evidence"],
+        &["services/lib/wrapping", "crypto"],
+        "evidence needs no key material",
+    ),
     (&["pipeline", "raft-store"], &["crypto"], "authorization and storage never handle keys"),
     (
         &["clients", "api/types"],
@@ -100,6 +93,9 @@ fn violation(from: &str, to: &str) -> Option<&'static str> {
     if is_in(from, &["clients"]) && ["api", "model"].contains(&to) {
         return Some("clients use only the public API");
     }
+    if is_in(from, &["services"]) && is_in(to, &["services"]) && !is_in(to, &[SERVICE_LIBRARIES]) {
+        return Some("only the gateway and the node may depend on a service");
+    }
     let layer = |path| LAYERS.iter().position(|layer| is_in(path, &[layer]));
     match layer(from).zip(layer(to)) {
         None => Some("one of the two folders is missing from LAYERS in xtask"),
@@ -121,11 +117,12 @@ mod tests {
     fn only_permitted_downward_dependencies_pass() {
         for (from, to, is_allowed) in [
             ("api", "gateway", true),
-            ("services/keys", "services/wrapping", true),
+            ("services/keys", "services/lib/wrapping", true),
             ("clients/rust", "api/types", true),
             ("services/fixture", "gateway", true),
             ("gateway", "api/types", false),
             ("services/keys", "services/access", false),
+            ("services/lib/backup-store", "services/backups", false),
             ("raft-store/wal", "crypto", false),
             ("protocols/kmip", "services/keys", false),
             ("clients/cli", "api", false),
