@@ -1,6 +1,6 @@
 //! Tells how a node protects the KEK.
 //!
-//! The word travels at the end of the slot's description, which members of every release pass on.
+//! The word travels at the end of the slot's description.
 
 use hsm::SlotInfo;
 use values::KekProtection;
@@ -10,9 +10,6 @@ use crate::protocol::NodeStatus;
 /// The remark in the description of a sealed node's slot.
 pub const SEALED_PIN_REMARK: &str = "an outside key encrypts its PIN";
 const SEPARATOR: &str = "; protection: ";
-/// Nodes before release 0.5 send no word, so their software tokens are recognized by name. SoftHSM
-/// describes its library with the last of these.
-const SOFTWARE_TOKENS: [&str; 4] = ["embedded", "softhsm", "kryoptic", "implementation of pkcs11"];
 
 /// Returns the description of a slot that this node sends to other members.
 pub(crate) fn describe(slot: &SlotInfo) -> String {
@@ -26,21 +23,15 @@ pub(crate) fn describe(slot: &SlotInfo) -> String {
     format!("{}{SEPARATOR}{protection}", slot.profile)
 }
 
-/// Reads the protection from a text that ends with a slot's description.
+/// Reads the protection from a slot's description.
 pub(crate) fn parse(description: &str) -> Option<KekProtection> {
-    if let Some((_, word)) = description.rsplit_once(SEPARATOR) {
-        return word.parse().ok();
-    }
-    if SOFTWARE_TOKENS.iter().any(|token| description.to_lowercase().contains(token)) {
-        return Some(KekProtection::Software);
-    }
-    description.contains(hsm::KEK_IN_MEMORY).then_some(KekProtection::AtRest)
+    description.rsplit_once(SEPARATOR)?.1.parse().ok()
 }
 
 impl NodeStatus {
-    /// `None` if the node's release does not tell.
+    /// `None` if the node reports a kind of protection that this release does not know.
     pub fn protection(&self) -> Option<KekProtection> {
-        parse(&format!("{} {}", self.hsm_kind, self.hsm_profile))
+        parse(&self.hsm_profile)
     }
 }
 
@@ -68,6 +59,4 @@ fn only_hardware_without_a_weakness_is_an_hsm() {
         };
         assert_eq!(parse(&describe(&slot)), Some(expected), "{slot:?}");
     }
-    let older = ["pkcs11 Thales Luna", "pkcs11 SoftHSM v2", hsm::KEK_IN_MEMORY];
-    assert_eq!(older.map(parse), [None, Some(Software), Some(AtRest)]);
 }
