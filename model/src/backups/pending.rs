@@ -265,7 +265,7 @@ impl ApplyContext<'_> {
         }
         key.make_primary(version);
         // A version from a key backup brings its usage counts.
-        key.lifecycle.is_worn = self.reached_rotation_threshold(key, version)?;
+        key.lifecycle.needs_rotation = self.reached_rotation_threshold(key, version)?;
         Ok(())
     }
 

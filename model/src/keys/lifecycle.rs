@@ -37,7 +37,8 @@ pub struct KeyLifecycle {
     pub destruction_unused_for: Option<Span>,
     /// Whether the key must be rotated as soon as it is enabled, because its primary version has
     /// encrypted too many messages or has missed a bulk rotation.
-    pub is_worn: bool,
+    #[serde(rename = "is_worn")]
+    pub needs_rotation: bool,
     pub rules: KeyRules,
     /// Stored after this struct, whose encoding is fixed by state format 4.
     #[serde(skip)]

@@ -228,8 +228,11 @@ impl Key {
     /// Such a key must stay out of the time-ordered rotation queue, where it would remain at the
     /// front and block other keys.
     pub fn rotates_at(&self) -> Option<Time> {
-        let at =
-            if self.lifecycle.is_worn { Some(Time(0)) } else { self.rotation.map(|it| it.next_at) };
+        let at = if self.lifecycle.needs_rotation {
+            Some(Time(0))
+        } else {
+            self.rotation.map(|it| it.next_at)
+        };
         at.filter(|_| self.state == KeyState::Enabled && self.may_generate_versions())
     }
 

@@ -442,7 +442,8 @@ fn queue(records: &Map, destructions: &mut Queue, rotating: &mut Queue, key: &Ke
         && !view::key_awaits_backup(records, key.id).unwrap()
         && transit.migration.is_none_or(|it| it.is_finished)
     {
-        let next = key.lifecycle.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
+        let next =
+            key.lifecycle.needs_rotation.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
         rotating.extend(next.map(|at| (at, key.id, Version(0))));
     }
 }

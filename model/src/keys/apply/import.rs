@@ -139,7 +139,7 @@ impl ApplyContext<'_> {
         let primary = self.load_version(&key, key.primary)?;
         key.lifecycle.awaits_import =
             primary.wrapped.is_none() && primary.state.destroyed_at().is_none();
-        key.lifecycle.is_worn = self.reached_rotation_threshold(&key, key.primary)?;
+        key.lifecycle.needs_rotation = self.reached_rotation_threshold(&key, key.primary)?;
         key.lifecycle_mut().refresh_state();
         let mut key = key.as_of(self.now);
         // The key may have expired since its backup, but that expiry may also have been removed.

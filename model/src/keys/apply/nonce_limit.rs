@@ -35,8 +35,8 @@ impl ApplyContext<'_> {
     /// Flags a key for rotation if its primary version has encrypted half as many messages as
     /// random nonces safely allow. The key's revision does not change.
     pub(crate) fn flag_rotation_if_needed(&mut self, mut key: Key) -> Result<(), ApplyError> {
-        if !key.lifecycle.is_worn && self.reached_rotation_threshold(&key, key.primary)? {
-            key.lifecycle.is_worn = true;
+        if !key.lifecycle.needs_rotation && self.reached_rotation_threshold(&key, key.primary)? {
+            key.lifecycle.needs_rotation = true;
             self.put_key(&key)?;
         }
         Ok(())

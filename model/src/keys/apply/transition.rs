@@ -25,7 +25,7 @@ impl ApplyContext<'_> {
             let mut key = before.clone();
             key.lifecycle_mut().apply_step(step, self.now);
             if *step == LifecycleStep::CancelDestruction && self.has_format_7()? {
-                key.lifecycle.is_worn |= self.has_missed_bulk_rotation(&key)?;
+                key.lifecycle.needs_rotation |= self.has_missed_bulk_rotation(&key)?;
             }
             if key == before {
                 return Ok(Receipt::Key(Box::new(key)));

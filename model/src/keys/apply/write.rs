@@ -293,7 +293,7 @@ impl Key {
     /// have reached its algorithm's limit on encrypted messages.
     pub(crate) fn make_primary(&mut self, version: Version) {
         self.primary = version;
-        (self.lifecycle.is_worn, self.lifecycle.awaits_import) = (false, false);
+        (self.lifecycle.needs_rotation, self.lifecycle.awaits_import) = (false, false);
         self.lifecycle.retirement.passed = self.lifecycle.retirement.passed.min(version.0 - 1);
         self.lifecycle_mut().refresh_state();
     }
