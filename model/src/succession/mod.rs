@@ -20,7 +20,7 @@ pub use change::{RotateSucceeded, SuccessionChange};
 pub(crate) use evidence::SuccessionPoint;
 pub use inherited::InheritedRecords;
 pub use notes::{DroppedRecords, KeyReference, SuccessionNote};
-pub(crate) use pages::pages;
+pub(crate) use pages::{pages, pages_after};
 pub use state::{
     CredentialHandling, MaterialId, SUCCESSION_FORMAT, Succession, SuccessionCause,
     SuccessionError, SuccessionPlan, Tombstone, TombstoneState, Tombstones,

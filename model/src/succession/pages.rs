@@ -10,7 +10,15 @@ pub(crate) fn pages(
     records: &dyn Records,
     prefix: Vec<u8>,
 ) -> impl Iterator<Item = Result<Vec<Record>, StateReadError>> + '_ {
-    let mut after: Option<Vec<u8>> = None;
+    pages_after(records, prefix, None)
+}
+
+/// Like [`pages`], but starts after the storage key `after`.
+pub(crate) fn pages_after(
+    records: &dyn Records,
+    prefix: Vec<u8>,
+    mut after: Option<Vec<u8>>,
+) -> impl Iterator<Item = Result<Vec<Record>, StateReadError>> + '_ {
     std::iter::from_fn(move || {
         let page = records.scan(&prefix, after.as_deref(), PAGE_SIZE);
         if let Ok(page) = &page {

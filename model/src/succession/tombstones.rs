@@ -142,15 +142,8 @@ impl ApplyContext<'_> {
 
     fn repeat_material_deletion(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         let mut key = self.load_key(id)?;
-        let mut stored = self.load_version(&key, version)?;
-        if let Some(imported) = &mut stored.imported {
-            imported.expires_at = None;
-        }
-        self.delete_material(id, &mut stored)?;
-        stored.lifecycle_mut().refresh_state();
-        self.save_version(&key, stored)?;
-        key.lifecycle.awaits_import |= version == key.primary;
-        key.lifecycle_mut().refresh_state();
+        let stored = self.load_version(&key, version)?;
+        self.delete_until_imported(&mut key, version, stored)?;
         self.save_key(key).map(drop)
     }
 

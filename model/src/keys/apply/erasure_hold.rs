@@ -8,7 +8,7 @@ use crate::keys::erasure_hold::{ERASURE_HOLD, ErasureHold, HoldPhase, erasure_ho
 use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::state::{Key, KeyVersion};
 use crate::keys::step::LifecycleStep;
-use crate::machine::{ApplyContext, ApplyError, Records};
+use crate::machine::{ApplyContext, ApplyError};
 
 /// The most entries of a queue that are read at a time, and that one `Tick` postpones.
 const BATCH_SIZE: usize = if cfg!(test) { 2 } else { 500 };
@@ -139,22 +139,17 @@ impl ApplyContext<'_> {
         limit: usize,
     ) -> Result<Vec<QueueEntry>, ApplyError> {
         let prefix = at::all_due(queue);
-        let mut after = [&prefix[..], &times.start.0.to_be_bytes()].concat();
+        let after = [&prefix[..], &times.start.0.to_be_bytes()].concat();
         let mut entries = Vec::new();
-        loop {
-            let page = self.draft.scan(&prefix, Some(&after), BATCH_SIZE)?;
-            let is_last_page = page.len() < BATCH_SIZE;
-            for (record, _) in page {
+        for page in crate::succession::pages_after(&self.draft, prefix, Some(after)) {
+            for (record, _) in page? {
                 let entry = at::parse_due(&record)?;
                 if entry.0 >= times.end || entries.len() == limit {
                     return Ok(entries);
                 }
                 entries.push(entry);
-                after = record;
-            }
-            if is_last_page {
-                return Ok(entries);
             }
         }
+        Ok(entries)
     }
 }

@@ -31,21 +31,35 @@ impl ApplyContext<'_> {
         target: &crate::KeyChangeTarget,
     ) -> Result<Receipt, ApplyError> {
         let mut key = self.load_target_for(target, Operation::Update)?;
-        let mut stored = self.load_version(&key, key.primary)?;
+        let version = key.primary;
+        let stored = self.load_version(&key, version)?;
         if stored.wrapped.is_some() {
             let message = "the primary version's material could not be imported again";
-            stored.imported.as_mut().ok_or(Reject::UnsupportedForKey(message.into()))?.expires_at =
-                None;
+            stored.imported.as_ref().ok_or(Reject::UnsupportedForKey(message.into()))?;
             super::destroy::check_unprotected(&key)?;
-            self.delete_material(key.id, &mut stored)?;
-            stored.lifecycle_mut().refresh_state();
-            self.save_version(&key, stored)?;
+            self.delete_until_imported(&mut key, version, stored)?;
             // The caller wants the key to stop working, which a later promotion would undo.
             self.cancel_promotions(key.id)?;
-            key.lifecycle.awaits_import = true;
-            key.lifecycle_mut().refresh_state();
         }
         self.save_key_with_receipt(key)
+    }
+
+    /// Deletes a version's material, so that it can be imported again. The caller saves `key`.
+    pub(crate) fn delete_until_imported(
+        &mut self,
+        key: &mut Key,
+        version: Version,
+        mut stored: KeyVersion,
+    ) -> Result<(), ApplyError> {
+        if let Some(imported) = &mut stored.imported {
+            imported.expires_at = None;
+        }
+        self.delete_material(key.id, &mut stored)?;
+        stored.lifecycle_mut().refresh_state();
+        self.save_version(key, stored)?;
+        key.lifecycle.awaits_import |= version == key.primary;
+        key.lifecycle_mut().refresh_state();
+        Ok(())
     }
 
     pub(crate) fn import_material(&mut self, it: &ImportMaterial) -> Result<Receipt, ApplyError> {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use wire::KeyState;
 
 use super::side_effects::{new_recipient, restore};
+use crate::e2e::operations::suspended::write_tombstones;
 use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::callers::{TestCaller, text};
 use crate::e2e::support::keys::now_ms;
@@ -19,14 +20,6 @@ async fn start() -> (DevCluster, String) {
     TestCaller::root(&cluster).send("PATCH /v1/cluster/settings", settings).await.ok();
     let backup = format!("backup --recipient {} --out backup --force", new_recipient(&cluster));
     (cluster, backup)
-}
-
-fn write_list(cluster: &DevCluster) {
-    run_cli(
-        cluster,
-        &format!("backup tombstones --operator-key {} --out list", cluster.operator_key.display()),
-        0,
-    );
 }
 
 async fn await_rotation(cluster: &DevCluster) {
@@ -89,7 +82,7 @@ async fn one_list_serves_two_restores_in_a_row() {
         root.call("GET /v1/keys/orders/versions").await.ok().to_string().contains(r#""destroyed""#)
     };
     eventually("the destruction", is_destroyed).await;
-    write_list(&cluster);
+    write_tombstones(&cluster, "list");
     let list = cluster.folder().join("list");
     fs::write(&list, fs::read_to_string(&list).unwrap().replace('\n', " \r\n")).unwrap();
 
