@@ -14,7 +14,7 @@ use crate::machine::{ApplyContext, ApplyError, Record, StateReadError, tables};
 use crate::succession::SuccessionPoint;
 use crate::{
     AcmeBinding, CertificateProfile, DeletePolicy, FreezeNamespace, Kit, NamespaceRecord,
-    OpenidKey, Policy, SuccessionNote, view,
+    OpenidKey, Policy, RepeatedRevocation, SuccessionNote, view,
 };
 
 impl ApplyContext<'_> {
@@ -61,9 +61,9 @@ impl ApplyContext<'_> {
                 return Ok(());
             }
             let binding: Binding = parse(&record.0, &record.1)?;
-            let Binding { holder, role, scope, .. } = &binding;
-            let text = format!("deleted the binding of {holder} to the role {role} on {scope}");
-            notes.push(SuccessionNote::RevocationRepeated(text));
+            let Binding { holder, role, scope, .. } = binding.clone();
+            let revocation = RepeatedRevocation::Binding { holder, role, scope };
+            notes.push(SuccessionNote::RevocationRepeated(revocation));
             context.unbind(&binding)
         })?;
         Ok(notes)
@@ -106,20 +106,20 @@ impl ApplyContext<'_> {
         (key, value): &Record,
         listed: &BTreeSet<String>,
     ) -> Result<Option<SuccessionNote>, ApplyError> {
-        let text = match key[0] {
+        let revocation = match key[0] {
             tables::KIT => {
                 let statement: KitStatement = decode(&parse::<Kit>(key, value)?.statement)
                     .map_err(|_| tables::malformed(key))?;
                 self.drop_kit(statement.id)?;
-                format!("dropped the recovery kit {}", statement.name)
+                RepeatedRevocation::Kit { name: statement.name }
             }
             tables::NAMESPACE => {
                 let NamespaceRecord { name, .. } = parse(key, value)?;
-                let text = format!("froze the namespace {name}");
+                let revocation = RepeatedRevocation::FrozenNamespace(name.clone());
                 self.change_namespaces(
                     &FreezeNamespace { name, is_frozen: true, expected: None }.into(),
                 )?;
-                text
+                revocation
             }
             tables::POLICY => {
                 let (scope, id) = crate::policies::parse_policy_record(key)?;
@@ -131,68 +131,75 @@ impl ApplyContext<'_> {
                 if may_forbid(&policy.text) {
                     return Ok(Some(SuccessionNote::ForbidKept(format!("{id} on {scope}"))));
                 }
-                let text =
-                    format!("deleted the policy {id} on {scope}, whose text was {:?}", policy.text);
+                let revocation = RepeatedRevocation::Policy {
+                    scope: scope.clone(),
+                    id: id.clone(),
+                    text: policy.text,
+                };
                 self.change_policies(&DeletePolicy { scope, id, expected: None }.into())?;
-                text
+                revocation
             }
             tables::MACHINE => {
                 let Machine { namespace, name, .. } = parse(key, value)?;
-                let text = format!("revoked the machine {namespace}/{name}");
+                let revocation = RepeatedRevocation::Machine {
+                    namespace: namespace.clone(),
+                    name: name.clone(),
+                };
                 self.revoke_machine(&RevokeMachine { namespace, name, expected: None })?;
-                text
+                revocation
             }
             tables::CERTIFICATE_PROFILE => {
-                let text = self.restrict_profile(parse(key, value)?, listed)?;
-                return Ok(text.map(SuccessionNote::RevocationRepeated));
+                let revocation = self.restrict_profile(parse(key, value)?, listed)?;
+                return Ok(revocation.map(SuccessionNote::RevocationRepeated));
             }
             tables::ACME_BINDING => {
                 let AcmeBinding { id, namespace, ca, name, .. } = parse(key, value)?;
                 self.end_acme_binding(id)?;
-                format!("deleted the ACME binding {name} of the CA {namespace}/{ca}")
+                RepeatedRevocation::AcmeBinding { ca: format!("{namespace}/{ca}"), name }
             }
             tables::OPENID_KEY => {
                 let OpenidKey { namespace, key: id, .. } = parse(key, value)?;
                 self.draft.remove(key.clone());
-                format!("withdrew the key {id} from the OpenID keys of {namespace}")
+                RepeatedRevocation::OpenidKey { namespace, key: id }
             }
             _ => return Ok(None),
         };
-        Ok(Some(SuccessionNote::RevocationRepeated(text)))
+        Ok(Some(SuccessionNote::RevocationRepeated(revocation)))
     }
 
-    /// Deletes a profile or some of its requesters, and describes what it did.
+    /// Deletes a profile or some of its requesters, and returns what it removed.
     fn restrict_profile(
         &mut self,
         profile: CertificateProfile,
         listed: &BTreeSet<String>,
-    ) -> Result<Option<String>, ApplyError> {
+    ) -> Result<Option<RepeatedRevocation>, ApplyError> {
         let key = self.load_key(profile.key)?;
         let ca = view::ca_of(&self.draft, &key)?.map_or_else(String::new, |ca| ca.name.to_string());
-        let subject = format!("the profile {} of the CA {}/{ca}", profile.name, key.namespace);
+        let ca = format!("{}/{ca}", key.namespace);
         if !listed.contains(&rule_fingerprints::of_profile(&profile)) {
             self.remove_profile(key.id, &profile.name)?;
-            return Ok(Some(format!("deleted {subject}")));
+            return Ok(Some(RepeatedRevocation::Profile { ca, name: profile.name }));
         }
-        let (requesters, removed): (Vec<_>, Vec<_>) =
+        let (requesters, holders): (Vec<_>, Vec<_>) =
             profile.requesters.iter().cloned().partition(|holder| {
                 listed.contains(&rule_fingerprints::of_requester(&profile, holder))
             });
-        let mut removed: Vec<_> = removed.iter().map(ToString::to_string).collect();
+        let mut acme_bindings = Vec::new();
         // Its ACME accounts would get back the names that the profile has lost.
         if !listed.contains(&rule_fingerprints::of_profile_contents(&profile)) {
             for binding in
                 view::acme_bindings(&self.draft, key.id, &profile.name, None, usize::MAX)?
             {
                 self.end_acme_binding(binding.id)?;
-                removed.push(format!("ACME binding {}", binding.name));
+                acme_bindings.push(binding.name);
             }
         }
-        if removed.is_empty() {
+        if holders.is_empty() && acme_bindings.is_empty() {
             return Ok(None);
         }
+        let name = profile.name.clone();
         self.save_profile(CertificateProfile { requesters, ..profile });
-        Ok(Some(format!("removed the requesters {} from {subject}", removed.join(", "))))
+        Ok(Some(RepeatedRevocation::Requesters { ca, profile: name, holders, acme_bindings }))
     }
 }
 

@@ -19,7 +19,7 @@ pub use apply::{Successor, create_successor};
 pub use change::{RotateSucceeded, SuccessionChange};
 pub(crate) use evidence::SuccessionPoint;
 pub use inherited::InheritedRecords;
-pub use notes::{DroppedRecords, KeyReference, SuccessionNote};
+pub use notes::{DroppedRecords, KeyReference, RepeatedRevocation, SuccessionNote};
 pub(crate) use pages::{pages, pages_after};
 pub use state::{
     CredentialHandling, MaterialId, SUCCESSION_FORMAT, Succession, SuccessionCause,

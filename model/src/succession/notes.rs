@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{KeyName, Namespace, Scope, Version};
+use model_types::{KeyId, KeyName, Name, Namespace, Scope, TokenRole, Version};
 
+use crate::RoleHolder;
 use crate::keys::Key;
 use crate::machine::{Changes, tables};
 
@@ -34,8 +35,7 @@ pub enum SuccessionNote {
     /// The list is about another version with the same number, so this one is unchanged.
     OtherVersion(KeyReference),
     /// A rule was removed or restricted, because the list shows that it had been deleted or changed.
-    /// The text describes the rule and what happened to it.
-    RevocationRepeated(String),
+    RevocationRepeated(RepeatedRevocation),
     /// The list shows that this policy had been deleted or changed. It stays, because it forbids.
     ForbidKept(String),
     /// The list shows that the AWS policy of this key had been deleted or changed. It stays in force.
@@ -45,6 +45,48 @@ pub enum SuccessionNote {
     /// The list has dropped the last recovery kit that the state had.
     NoKitLeft,
     Dropped(DroppedRecords, usize),
+}
+
+/// The access that a restore removed, because the list lacks it.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum RepeatedRevocation {
+    Binding {
+        holder: RoleHolder,
+        role: TokenRole,
+        scope: Scope,
+    },
+    Kit {
+        name: String,
+    },
+    FrozenNamespace(Namespace),
+    Policy {
+        scope: Scope,
+        id: Name,
+        text: String,
+    },
+    Machine {
+        namespace: Namespace,
+        name: Name,
+    },
+    /// `ca` includes the namespace, here and below.
+    Profile {
+        ca: String,
+        name: Name,
+    },
+    Requesters {
+        ca: String,
+        profile: Name,
+        holders: Vec<RoleHolder>,
+        acme_bindings: Vec<Name>,
+    },
+    AcmeBinding {
+        ca: String,
+        name: Name,
+    },
+    OpenidKey {
+        namespace: Namespace,
+        key: KeyId,
+    },
 }
 
 /// Names a key, or one of its versions.

@@ -1,6 +1,6 @@
 //! Tests what a restore does to policies, profiles, ACME accounts and other rules.
 
-use model_types::{BindingId, KitId, MachineId, Namespace, Scope};
+use model_types::{BindingId, KitId, MachineId, Namespace, Scope, TokenRole};
 use sha2::{Digest, Sha256};
 
 use super::access_changes::{
@@ -12,7 +12,7 @@ use super::certificates::{
 use super::changes::*;
 use super::replica::{Replica, plan};
 use super::succession::dropped;
-use crate::*;
+use crate::{RepeatedRevocation as Repeated, *};
 
 const UNUSED_BINDING: MachineId = MachineId([3; 16]);
 
@@ -80,31 +80,49 @@ fn access(replica: &Replica) -> impl PartialEq + std::fmt::Debug + use<> {
 #[test]
 fn a_newer_list_repeats_every_kind_of_revocation() {
     let backup = with_rules();
-    let revocations: [(Change, &str); _] = [
+    let holder = |group: &str| RoleHolder::Group(name("corp"), group.into());
+    let policy = |scope: Scope| {
+        let text = view::policy(&backup.records, &scope, &name("p")).unwrap().unwrap().text;
+        Repeated::Policy { scope, id: name("p"), text }
+    };
+    let ca_name = || format!("{}/{}", ca().namespace, ca().name);
+    let revocations: [(Change, Repeated); _] = [
         (
             DeleteBinding { scope: in_team(), id: BindingId(id(40)), expected: None }.into(),
-            "group:corp/officers",
+            Repeated::Binding {
+                holder: holder("officers"),
+                role: TokenRole::Officer,
+                scope: in_team(),
+            },
         ),
         (
             DeletePolicy { scope: in_team(), id: name("p"), expected: None }.into(),
-            "policy p on namespace:team",
+            policy(in_team()),
         ),
-        (
-            DeletePolicy { scope: on_key(), id: name("p"), expected: None }.into(),
-            "policy p on key:default/k",
-        ),
-        (revoke_machine("job"), "machine team/job"),
+        (DeletePolicy { scope: on_key(), id: name("p"), expected: None }.into(), policy(on_key())),
+        (revoke_machine("job"), Repeated::Machine { namespace: team(), name: name("job") }),
         (
             FreezeNamespace { name: team(), is_frozen: true, expected: None }.into(),
-            "froze the namespace team",
+            Repeated::FrozenNamespace(team()),
         ),
-        (DropKit { id: KitId(id(1)) }.into(), "recovery kit kit-1"),
+        (DropKit { id: KitId(id(1)) }.into(), Repeated::Kit { name: "kit-1".into() }),
         (
             DeleteProfile { ca: ca(), name: name("shared"), expected: None }.into(),
-            "deleted the profile shared",
+            Repeated::Profile { ca: ca_name(), name: name("shared") },
         ),
-        (with_requesters(&["b"]).into(), "requesters group:corp/a from"),
-        (DeleteAcmeBinding { id: BINDING }.into(), "machine default/kept"),
+        (
+            with_requesters(&["b"]).into(),
+            Repeated::Requesters {
+                ca: ca_name(),
+                profile: name("shared"),
+                holders: vec![holder("a")],
+                acme_bindings: Vec::new(),
+            },
+        ),
+        (
+            DeleteAcmeBinding { id: BINDING }.into(),
+            Repeated::Machine { namespace: Namespace::default(), name: name("kept") },
+        ),
     ];
     for (revocation, expected) in revocations {
         let mut live = backup.clone();
@@ -112,16 +130,22 @@ fn a_newer_list_repeats_every_kind_of_revocation() {
         for credentials in [dropped(), suspended()] {
             let (actual, notes) =
                 restore(&backup, Some(live.tombstone_list()), credentials.clone());
-            assert_eq!(access(&actual), access(&restore(&live, None, credentials).0), "{expected}");
-            assert_eq!(notes.contains(&SuccessionNote::NoKitLeft), expected.contains("kit"));
+            assert_eq!(
+                access(&actual),
+                access(&restore(&live, None, credentials).0),
+                "{expected:?}"
+            );
+            assert_eq!(
+                notes.contains(&SuccessionNote::NoKitLeft),
+                matches!(expected, Repeated::Kit { .. })
+            );
             let notes: Vec<_> = notes
                 .iter()
                 .filter(|note| {
                     !matches!(note, SuccessionNote::Dropped(..) | SuccessionNote::NoKitLeft)
                 })
                 .collect();
-            let is_reported = matches!(notes[..], [SuccessionNote::RevocationRepeated(text)] if text.contains(expected));
-            assert!(is_reported, "{expected}: {notes:?}");
+            assert_eq!(notes, [&SuccessionNote::RevocationRepeated(expected.clone())]);
         }
     }
 }
@@ -162,7 +186,8 @@ fn a_later_list_of_an_ancestor_revokes_only_what_was_inherited() {
     old.expect_ok(revoke_machine("job"));
     let (_, mut notes) = restore(&first, Some(old.tombstone_list()), CredentialHandling::Kept);
     notes.retain(|note| matches!(note, SuccessionNote::RevocationRepeated(_)));
-    assert_eq!(notes, [SuccessionNote::RevocationRepeated("revoked the machine team/job".into())]);
+    let machine = Repeated::Machine { namespace: team(), name: name("job") };
+    assert_eq!(notes, [SuccessionNote::RevocationRepeated(machine)]);
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Tells the operator of a restore or recovery what the new cluster lacks, and what was in doubt.
 
 use model::{
-    CredentialHandling, DroppedRecords, KeyReference, Records, StateReadError, SuccessionCause,
-    SuccessionNote, SuccessionPlan, view,
+    CredentialHandling, DroppedRecords, KeyReference, Records, RepeatedRevocation, StateReadError,
+    SuccessionCause, SuccessionNote, SuccessionPlan, view,
 };
 
 use super::backup_source::Coverage;
@@ -133,7 +133,8 @@ fn describe(note: &SuccessionNote, plan: &SuccessionPlan) -> String {
             "{} is unchanged: the tombstone list is about another version with the same number",
             name(key)
         ),
-        SuccessionNote::RevocationRepeated(action) => {
+        SuccessionNote::RevocationRepeated(revocation) => {
+            let action = describe_revocation(revocation);
             format!("the tombstone list lacks some access that the backup has, so the restore {action}")
         }
         SuccessionNote::ForbidKept(policy) => format!(
@@ -169,5 +170,36 @@ fn name(KeyReference { namespace, name, version }: &KeyReference) -> String {
     match version {
         Some(version) => format!("version {version} of the key {namespace}/{name}"),
         None => format!("the key {namespace}/{name}"),
+    }
+}
+
+fn describe_revocation(revocation: &RepeatedRevocation) -> String {
+    match revocation {
+        RepeatedRevocation::Binding { holder, role, scope } => {
+            format!("deleted the binding of {holder} to the role {role} on {scope}")
+        }
+        RepeatedRevocation::Kit { name } => format!("dropped the recovery kit {name}"),
+        RepeatedRevocation::FrozenNamespace(name) => format!("froze the namespace {name}"),
+        RepeatedRevocation::Policy { scope, id, text } => {
+            format!("deleted the policy {id} on {scope}, whose text was {text:?}")
+        }
+        RepeatedRevocation::Machine { namespace, name } => {
+            format!("revoked the machine {namespace}/{name}")
+        }
+        RepeatedRevocation::Profile { ca, name } => {
+            format!("deleted the profile {name} of the CA {ca}")
+        }
+        RepeatedRevocation::Requesters { ca, profile, holders, acme_bindings } => {
+            let bindings = acme_bindings.iter().map(|name| format!("ACME binding {name}"));
+            let removed: Vec<_> = holders.iter().map(ToString::to_string).chain(bindings).collect();
+            let removed = removed.join(", ");
+            format!("removed the requesters {removed} from the profile {profile} of the CA {ca}")
+        }
+        RepeatedRevocation::AcmeBinding { ca, name } => {
+            format!("deleted the ACME binding {name} of the CA {ca}")
+        }
+        RepeatedRevocation::OpenidKey { namespace, key } => {
+            format!("withdrew the key {key} from the OpenID keys of {namespace}")
+        }
     }
 }
