@@ -156,7 +156,7 @@ async fn run_mixed_load(
     save_history(&history, out)?;
     let observations = run.take_observations();
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
-    checks.extend([recovery, kmip, check_acme(certificates.as_ref())]);
+    checks.extend([recovery, kmip, certificates.check()]);
     if let Some(signatures) = signatures {
         let events = ClusterEvents {
             faults: &observations.faults,
@@ -169,8 +169,7 @@ async fn run_mixed_load(
     if let Some(coverage) = checks.iter_mut().find(|result| result.id == Check::Coverage) {
         coverage.summary = format!("{}; {} through XKS", coverage.summary, load.xks_successes());
     }
-    let certificates = certificates.unwrap_or_default();
-    checks.extend(check_stored_data(&run, &history, &certificates, &observations).await);
+    checks.extend(check_stored_data(&run, &history, &certificates).await);
     if let Some(loss) = scenario.region_loss {
         checks.push(region_loss::check(&run, loss, *seed).await);
     }
@@ -209,13 +208,6 @@ async fn check_kmip(load: Option<KmipLoad>) -> CheckResult {
     match load {
         Some(load) => checks::kmip::check(&load.finish().await),
         None => CheckResult::not_applicable(Check::Kmip, "the cluster started without KMIP".into()),
-    }
-}
-
-fn check_acme(certificates: Option<&Certificates>) -> CheckResult {
-    match certificates {
-        Some(certificates) => certificates.check(),
-        None => CheckResult::not_applicable(Check::Acme, "a node's release has no CAs".into()),
     }
 }
 
@@ -268,7 +260,6 @@ async fn check_stored_data(
     run: &RunState,
     history: &History,
     certificates: &Certificates,
-    seen: &Observations,
 ) -> [CheckResult; 2] {
     let client = run.cluster.client_with(RECOVERY_TIMEOUT);
     run.print("comparing the audit log with the history");
@@ -277,11 +268,8 @@ async fn check_stored_data(
         run.progress.set_length(total);
         run.progress.set_position(done);
     };
-    let legacy_terms = seen.legacy_terms.clone();
     let serve_on = run.cluster.shape.serve_on;
-    let audit =
-        checks::audit::check(&client, history, certificates, serve_on, legacy_terms, show_progress)
-            .await;
+    let audit = checks::audit::check(&client, history, certificates, serve_on, show_progress).await;
     run.print("searching the nodes' files for plaintext keys");
     run.cluster.finish_arbiter_search();
     let mut paths = vec![run.cluster.folder.path()];

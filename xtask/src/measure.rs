@@ -68,7 +68,7 @@ enum Need {
     Kubernetes,
     /// The Kryoptic software HSM, passed as `KRYOPTIC_MODULE`.
     Kryoptic,
-    /// The measurement needs the `strongroom` binaries of all earlier releases.
+    /// The measurement needs the `strongroom` binaries of the last two releases.
     Released,
     /// The measurement needs a private Docker daemon.
     Engine,
@@ -226,13 +226,9 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::Etcd => command.env("ETCD_BIN", tools::etcd()?),
             Need::Kubernetes => command.envs([crate::kubernetes::install()?]),
             Need::Kryoptic => command.env("KRYOPTIC_MODULE", tools::kryoptic()?),
-            Need::Released => command.envs([
-                released::build(released::V0_1)?,
-                released::build(released::V0_2)?,
-                released::build(released::V0_3)?,
-                released::build(released::V0_4)?,
-                released::build(released::V0_5)?,
-            ]),
+            Need::Released => {
+                command.envs([released::build(released::V0_4)?, released::build(released::V0_5)?])
+            }
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),

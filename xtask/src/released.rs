@@ -15,9 +15,6 @@ use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_ca
 use crate::tools;
 
 /// The Git commits from which earlier releases are built.
-pub(crate) const V0_1: &str = "cfb7c3656e6853090def4e033eb532323dc3cd21";
-pub(crate) const V0_2: &str = "0935000c35435b00f6e6d61259efb976588c1f80";
-pub(crate) const V0_3: &str = "8cabff0fb340616feb3a216a98e144e8c2a81714";
 pub(crate) const V0_4: &str = "b19741b8e127a509ed595e0ac0158dc3e6dfd3d0";
 pub(crate) const V0_5: &str = "04bc471349859b3dc7bc53bede46897d54a88f7b";
 

@@ -10,8 +10,6 @@ mod revocations;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
-
 use client::Client;
 use wire::ServeOn;
 
@@ -22,18 +20,15 @@ use crate::history::{Action, History, Operation, Outcome};
 use crate::units::count;
 
 /// Compares the cluster's whole audit log with the history. `progress` receives the number of
-/// records read so far and the size of the log. `legacy_terms` lists the Raft terms whose leader
-/// ran release 0.3 or earlier.
+/// records read so far and the size of the log.
 pub async fn check(
     client: &Client,
     history: &History,
     certificates: &Certificates,
     serve_on: ServeOn,
-    legacy_terms: BTreeSet<u64>,
     progress: impl Fn(u64, u64),
 ) -> CheckResult {
     let mut comparison = LogComparison::new(history);
-    comparison.legacy_terms = legacy_terms;
     comparison.unrecorded_serials =
         certificates.issued.iter().map(|certificate| &*certificate.serial).collect();
     let last_receipt = history.0.iter().filter_map(|operation| operation.receipt).max();

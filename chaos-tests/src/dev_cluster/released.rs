@@ -12,7 +12,7 @@ use super::{
 };
 use crate::requirements::tool;
 
-/// An earlier Strongroom release. `xtask/src/released.rs` builds its binary.
+/// An earlier Strongroom release. `xtask/src/released.rs` builds the binaries of the last two.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Release {
     /// Release 0.1, which supports format versions 1 to 3 of the replicated state.
@@ -99,7 +99,18 @@ impl DevCluster {
     /// configuration moved aside, and stay down until [`DevCluster::start_excluded_node`].
     pub async fn reopen(program: &Path, stored: &ClusterArchive, without: &[usize]) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
-        let data = stored.unpack(folder.path());
+        stored.unpack(folder.path());
+        Self::reopen_unpacked(program, folder, stored, without).await
+    }
+
+    /// Like [`Self::reopen`], for an archive that is already unpacked in `folder`.
+    pub async fn reopen_unpacked(
+        program: &Path,
+        folder: TempDir,
+        stored: &ClusterArchive,
+        without: &[usize],
+    ) -> Self {
+        let data = folder.path().join("data");
         let config_path = |node: &usize| data.join(format!("n{}/config.toml", node + 1));
         for config in without.iter().map(config_path) {
             fs::copy(&config, config.with_extension("aside")).expect("a copy");
@@ -134,6 +145,22 @@ impl DevCluster {
         fs::rename(config.with_extension("aside"), config)
             .expect("the configuration was moved aside");
         self.restart(node).await;
+    }
+
+    /// Stops all nodes, and starts them again with `program`.
+    pub async fn restart_together(&mut self, program: &Path) {
+        let nodes = 0..self.nodes.len();
+        nodes.clone().for_each(|node| self.terminate(node));
+        for node in nodes.clone() {
+            self.await_exit(node).await;
+        }
+        self.set_program(program);
+        for node in nodes.clone() {
+            self.respawn(node).await;
+        }
+        for node in nodes {
+            self.await_serving(node).await;
+        }
     }
 
     /// Sets the binary used for later node restarts.

@@ -29,7 +29,6 @@ pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
         if !run.cluster.shape.standby_indexes().contains(&node) {
             tasks.spawn(track_leader(Arc::clone(run), node, Arc::clone(&reports)));
         }
-        tasks.spawn(track_legacy_terms(Arc::clone(run), node));
         tasks.spawn(supervise(Arc::clone(run), node));
     }
     if run.cluster.shape.arbiter.is_some() {
@@ -64,23 +63,6 @@ async fn track_leader(run: Arc<RunState>, node: usize, reports: Arc<Mutex<Vec<Op
             }
         }
         sleep(HEALTH_INTERVAL).await;
-    }
-}
-
-/// Records the terms in which a node is the leader while it runs release 0.3 or earlier.
-async fn track_legacy_terms(run: Arc<RunState>, index: usize) {
-    let node = &run.cluster.nodes[index];
-    let is_legacy =
-        |health: Health| ["0.1.", "0.2.", "0.3."].iter().any(|old| health.version.starts_with(old));
-    while *lock(&node.binary) != run.binary {
-        // Use the metrics, because the cluster status waits for unreachable members.
-        if node.counter("strongroom_raft_leader ").await == Some(1)
-            && let Some(term) = node.counter("strongroom_raft_term ").await
-            && run.cluster.health(index).await.is_some_and(is_legacy)
-        {
-            run.observations().legacy_terms.insert(term);
-        }
-        sleep(SECOND / 4).await;
     }
 }
 

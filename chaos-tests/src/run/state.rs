@@ -1,7 +1,6 @@
 //! The state that the nemeses and monitors of one run share.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -47,8 +46,6 @@ pub(super) struct RunState {
 pub(super) struct Observations {
     pub(super) faults: Vec<FaultRecord>,
     pub(super) leaders: Vec<LeaderChange>,
-    /// The terms whose leader ran release 0.3 or earlier.
-    pub(super) legacy_terms: BTreeSet<u64>,
     pub(super) planned_changes: Vec<PlannedChange>,
     pub(super) corruptions: Vec<CorruptionRecord>,
     pub(super) digests: DigestLog,

@@ -10,7 +10,7 @@ use rcgen::PublicKeyData;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use wire::{CertificateUsage, CreateAcmeBinding, CreateCa, NodeStatus, PutProfile, Span};
+use wire::{CertificateUsage, CreateAcmeBinding, CreateCa, PutProfile, Span};
 
 use super::WorkloadTarget;
 use super::retry::ATTEMPT_TIMEOUT;
@@ -30,8 +30,6 @@ const ORDERS_PER_ACCOUNT: u32 = 200;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// How long the client tries its final operations.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The first state format that has CAs.
-const CA_FORMAT: u32 = 6;
 
 /// The running ACME client.
 #[derive(Debug)]
@@ -73,14 +71,10 @@ impl AcmeLoad {
     }
 
     /// Stops the client, which then orders and revokes a last certificate, and fetches the CRL from
-    /// every node. Returns `None` if the cluster's release has no CAs.
-    pub async fn finish(self) -> Option<Certificates> {
+    /// every node.
+    pub async fn finish(self) -> Certificates {
         self.stop.cancel();
         let mut client = self.client.await.expect("the client does not panic");
-        let lacks_cas = |node: &NodeStatus| node.format_max.is_some_and(|max| max < CA_FORMAT);
-        if client.admin.cluster().await.is_ok_and(|status| status.nodes.iter().any(lacks_cas)) {
-            return None;
-        }
         let deadline = Instant::now() + FINAL_TIMEOUT;
         while let Err(error) = client.final_operations().await {
             if Instant::now() >= deadline {
@@ -89,7 +83,7 @@ impl AcmeLoad {
             }
             sleep(INTERVAL).await;
         }
-        Some(client.certificates)
+        client.certificates
     }
 }
 

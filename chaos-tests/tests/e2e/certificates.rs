@@ -161,8 +161,8 @@ async fn an_acme_account_orders_again_once_it_is_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_lists_and_acme_accounts_of_0_4_survive_an_upgrade() {
-    let released = Release::V0_4.program();
+async fn certificates_lists_and_acme_accounts_survive_an_upgrade() {
+    let released = Release::NEWEST.program();
     let mut cluster = DevCluster::start_release(&ReleaseOptions::new(&released)).await;
     let client = cluster.direct(0);
     let revoked = issue(&client).await;

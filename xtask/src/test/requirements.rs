@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::tier::Tier;
 use crate::build::build_pkcs11_library;
 use crate::engine::{self, Engine};
-use crate::released::{self, V0_1, V0_2, V0_3, V0_4, V0_5};
+use crate::released::{self, V0_4, V0_5};
 use crate::shell::{Failure, Outcome, cargo, is_root, program, run};
 use crate::{dist, kubernetes, openapi, porcupine, tools};
 
@@ -138,21 +138,6 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         name: "docker",
         lowest_tier: Tier::Full,
         provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
-    },
-    Requirement {
-        name: "release-0.1",
-        lowest_tier: Tier::Full,
-        provide: |_| Ok(variables([released::build(V0_1)?])),
-    },
-    Requirement {
-        name: "release-0.2",
-        lowest_tier: Tier::Full,
-        provide: |_| Ok(variables([released::build(V0_2)?])),
-    },
-    Requirement {
-        name: "release-0.3",
-        lowest_tier: Tier::Full,
-        provide: |_| Ok(variables([released::build(V0_3)?])),
     },
     Requirement {
         name: "release-0.4",

@@ -24,9 +24,6 @@ pub(super) struct LogComparison<'a> {
     effects: Vec<([u8; 16], u64)>,
     /// The operation id and index of each record of a failed or denied request.
     failures: Vec<([u8; 16], u64)>,
-    /// The terms whose leader ran release 0.3 or earlier, which does not relate a retry to a failed
-    /// attempt.
-    pub(super) legacy_terms: BTreeSet<u64>,
     /// The serial numbers of the received certificates whose record has not been found yet.
     pub(super) unrecorded_serials: BTreeSet<&'a str>,
     /// Records whose response, according to a later record, never reached the client.
@@ -80,9 +77,6 @@ impl<'a> LogComparison<'a> {
         } else if matches!(leaf.stamp.outcome, RecordOutcome::Failed | RecordOutcome::Denied) {
             // A record that only counts denials belongs to no single request.
             if leaf.stamp.attempt > 0 && leaf.detail("count").is_none() {
-                if self.legacy_terms.contains(&leaf.stamp.term) {
-                    self.failures.retain(|(operation, _)| *operation != leaf.stamp.operation);
-                }
                 self.failures.push((leaf.stamp.operation, index));
             }
         } else if leaf.stamp.outcome == RecordOutcome::Done {

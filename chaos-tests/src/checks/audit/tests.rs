@@ -169,16 +169,15 @@ fn missing_evidence_is_inconclusive() {
 }
 
 #[test]
-fn only_a_leader_of_an_old_release_may_repeat_a_failure() {
-    for (legacy_term, verdict) in [(2, Verdict::Passed), (1, Verdict::Violation)] {
+fn an_operation_has_at_most_one_record_of_a_failure() {
+    for (failures, verdict) in [(1, Verdict::Passed), (2, Verdict::Violation)] {
         let (operation, mut leaf) = success((0, &Encrypt));
         let history = History(vec![operation]);
         let mut comparison = LogComparison::new(&history);
-        comparison.legacy_terms.insert(legacy_term);
         comparison.push(&leaf);
         leaf.stamp.outcome = RecordOutcome::Denied;
         leaf.stamp.attempt = 1;
-        for term in [1, 2] {
+        for term in 1..=failures {
             leaf.stamp.term = term;
             comparison.push(&leaf);
         }

@@ -89,7 +89,7 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
-    let program = Release::V0_1.program();
+    let program = Release::V0_4.program();
     let mut cluster = DevCluster::start_release(&ReleaseOptions::new(&program)).await;
     let mut disks = Vec::new();
     run_cli(&cluster, "key create k", 0);
@@ -124,11 +124,7 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
     };
     figure("MiB free then", format!("{:?}", free(&cluster).await));
 
-    cluster.set_program(&binary());
-    for node in 0..3 {
-        cluster.terminate(node);
-        cluster.restart(node).await;
-    }
+    cluster.restart_together(&binary()).await;
     let is_upgraded = |status: &wire::ClusterStatus| {
         status.nodes.iter().all(|node| node.format_max == Some(status.format))
     };

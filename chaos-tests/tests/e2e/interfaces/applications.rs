@@ -1,12 +1,8 @@
 //! Tests JWTs, OpenID discovery and the examples with generated clients, mostly with the scripts in
 //! `chaos-tests/tours/applications`.
 
-use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
-use chaos_tests::joining_node::{output_text, run};
-use serde_json::{Value, json};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 
-use crate::e2e::support::keys::create;
 use crate::e2e::support::pytest::{pytest_in, pytest_on};
 
 const PYTHON: &str = "STRONGROOM_CLIENT_PYTHON";
@@ -39,28 +35,4 @@ async fn kubernetes_accepts_client_certificates_and_jwts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_examples_outlive_their_node_and_their_session() {
     pytest_in(PYTHON, SCRIPTS, "test_examples.py", &ClusterOptions::three_nodes()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn jwt_sign_works_while_the_leader_runs_0_4() {
-    let released = Release::V0_4.program();
-    let mut cluster = DevCluster::start_release(&ReleaseOptions::new(&released)).await;
-    create(&cluster.client(), json!({"name": "tokens", "algorithm": "ecdsa-p256"})).await;
-    cluster.set_program(&binary());
-    let issuer = set_issuer_url(&mut cluster, 0).await;
-    cluster.make_leader(1).await;
-    let file = cluster.folder().join("input");
-    for (node, issuer) in [(0, Some(issuer.as_str())), (1, None)] {
-        let mut text = b"{}".to_vec();
-        for verb in ["sign", "verify"] {
-            std::fs::write(&file, &text).unwrap();
-            let mut command = cluster.cli_command(&["jwt", verb, "--key", "tokens"]);
-            command.arg(&file).env("STRONGROOM_ADDR", &cluster.nodes[node].address);
-            let output = run(&mut command).await;
-            assert!(output.status.success(), "node {node}: {}", output_text(&output));
-            text = output.stdout;
-        }
-        let claims: Value = serde_json::from_slice(&text).unwrap();
-        assert_eq!(claims["iss"].as_str(), issuer);
-    }
 }

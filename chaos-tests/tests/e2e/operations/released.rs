@@ -7,6 +7,7 @@
 pub(crate) mod certificates;
 mod expectations;
 mod make;
+mod migration;
 pub(crate) mod protocols;
 
 use std::collections::BTreeSet;
@@ -128,39 +129,6 @@ async fn a_killed_cluster_of_0_4_opens() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_5_opens() {
     reopen_killed("a_killed_cluster_of_0_5_opens", EMBEDDED_0_5, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_opens_with_an_old_node() {
-    reopen_killed("a_killed_cluster_opens_with_an_old_node", EMBEDDED_0_1, Replay::Released).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_on_softhsm_opens_with_an_old_node() {
-    reopen_killed(
-        "a_killed_cluster_on_softhsm_opens_with_an_old_node",
-        SOFTHSM_0_1,
-        Replay::Released,
-    )
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_2_opens_with_an_old_node() {
-    reopen_killed("a_killed_cluster_of_0_2_opens_with_an_old_node", EMBEDDED_0_2, Replay::Released)
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_3_opens_with_an_old_node() {
-    reopen_killed("a_killed_cluster_of_0_3_opens_with_an_old_node", EMBEDDED_0_3, Replay::Released)
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_4_opens_with_an_old_node() {
-    reopen_killed("a_killed_cluster_of_0_4_opens_with_an_old_node", EMBEDDED_0_4, Replay::Released)
-        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -577,11 +545,7 @@ pub(crate) async fn await_newest_format(cluster: &DevCluster) {
 
 /// Checks that tokens from release 0.1 keep their permissions after an upgrade: the operator can
 /// still grant any role, and the user is limited to the `default` namespace.
-pub(crate) async fn old_tokens_keep_their_permissions(
-    cluster: &DevCluster,
-    operator: &str,
-    user: &str,
-) {
+async fn old_tokens_keep_their_permissions(cluster: &DevCluster, operator: &str, user: &str) {
     let root = TestCaller::root(cluster);
     let operator = root.with_token(operator);
     let user = root.with_token(user);

@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade from an earlier release under load, and a rollback while one node still
+//! Tests a rolling upgrade from the newest release under load, and a rollback while one node still
 //! runs that release.
 
 use std::path::PathBuf;
@@ -17,46 +17,21 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use ttlv::tag;
-use wire::{Code, CreateKey, CreateToken, TokenRole};
+use wire::{CreateToken, TokenRole};
 
 use crate::e2e::operations::released::certificates::assert_revoked;
 use crate::e2e::operations::released::protocols::{
     aws_caller, kmip_connection, send_aws, send_xks, vault_caller,
 };
-use crate::e2e::operations::released::{
-    await_newest_format, await_same_state, old_tokens_keep_their_permissions,
-};
+use crate::e2e::operations::released::{await_newest_format, await_same_state};
 use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::{TestCaller, text};
 use crate::e2e::support::keys::HELLO;
 use crate::e2e::support::{check_history, clients, count_lost_of, figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_1_is_upgraded_and_back() {
-    upgrade_and_back(Release::V0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_2_is_upgraded_and_back() {
-    upgrade_and_back(Release::V0_2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_3_is_upgraded_and_back() {
-    upgrade_and_back(Release::V0_3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_4_is_upgraded_and_back() {
-    upgrade_and_back(Release::V0_4).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_the_newest_release_is_upgraded_and_back() {
-    upgrade_and_back(Release::NEWEST).await;
-}
-
-async fn upgrade_and_back(release: Release) {
+    let release = Release::NEWEST;
     let released = release.program();
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
@@ -80,25 +55,9 @@ async fn upgrade_and_back(release: Release) {
             restarts += 1;
             // The full load saturates the nodes, so these checks would take minutes.
             work.is_throttled.send_replace(true);
-            match release {
-                Release::V0_1 => {
-                    format_4_is_rejected(&cluster).await;
-                    format_5_is_rejected(&cluster).await;
-                }
-                Release::V0_2 => {
-                    format_4_works_through_every_node(&cluster, restarts).await;
-                    format_5_is_rejected(&cluster).await;
-                }
-                Release::V0_3 => {
-                    format_4_works_through_every_node(&cluster, restarts).await;
-                    format_5_works_through_every_node(&cluster, restarts).await;
-                }
-                Release::V0_4 | Release::V0_5 => {
-                    format_4_works_through_every_node(&cluster, restarts).await;
-                    format_5_works_through_every_node(&cluster, restarts).await;
-                    format_6_works_under_every_leader(&cluster, restarts).await;
-                }
-            }
+            namespaces_work_through_every_node(&cluster, restarts).await;
+            protocols_work_through_every_node(&cluster, restarts).await;
+            xks_and_cas_work_under_every_leader(&cluster, restarts).await;
             work.is_throttled.send_replace(false);
             await_same_state(&cluster).await;
             let now = cluster.status().await.format;
@@ -110,22 +69,13 @@ async fn upgrade_and_back(release: Release) {
         restarts += 1;
     }
     await_newest_format(&cluster).await;
-    let taken = Some(Code::AlreadyExists);
-    assert_eq!(create_capitalized_key(&cluster).await, [None, taken, taken], "the first makes it");
     let elapsed = started.elapsed();
     let report = work.stop().await;
-    match release {
-        Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
-        Release::V0_2 | Release::V0_3 | Release::V0_4 | Release::V0_5 => {
-            let root = TestCaller::root(&cluster);
-            root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
-            root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();
-            root.with_token(&tokens[1])
-                .call("GET /v1/cluster/policies")
-                .await
-                .assert_code("forbidden");
-        }
-    }
+    let root = TestCaller::root(&cluster);
+    root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
+    let user = root.with_token(&tokens[1]);
+    user.encrypt("default", &report.keys[0]).await.ok();
+    user.call("GET /v1/cluster/policies").await.assert_code("forbidden");
     run_cli(&cluster, "audit export --tiles log", 0);
     run_cli(&cluster, "audit verify log --whole", 0);
     cluster.await_caught_up().await;
@@ -179,49 +129,9 @@ async fn restart_with(
     assert_eq!(health.version, program.version, "the node runs the wrong binary");
 }
 
-async fn format_4_is_rejected(cluster: &DevCluster) {
-    for code in create_capitalized_key(cluster).await {
-        let rejected = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
-        assert!(rejected, "the old nodes do not know such names: {code:?}");
-    }
-    for node in 0..cluster.nodes.len() {
-        let tenant = json!({"name": "early"});
-        let created = TestCaller::root(cluster).at(node).send("POST /v1/namespaces", tenant).await;
-        assert_ne!(created.code(), "ok", "the old nodes do not know namespaces");
-    }
-}
-
-/// Checks that features that need format version 5 of the replicated state are rejected while any
-/// node runs the old release, which could not decode their Raft commands or audit records.
-async fn format_5_is_rejected(cluster: &DevCluster) {
-    let sink = json!({"kind": "syslog", "options": {"address": "siem.invalid:514"}, "transport": {"framing": "newline"}});
-    let issuer = json!({
-        "kind": "jwt", "url": "https://id.invalid", "audiences": ["a"], "keys": [],
-        "groups": {"claim": "groups"}, "options": {"require_groups": true},
-    });
-    cluster.make_leader(0).await;
-    for node in 0..cluster.nodes.len() {
-        for (route, body) in [
-            ("POST /v1/audit/sinks", &sink),
-            ("PUT /v1/issuers/early", &issuer),
-            ("PATCH /v1/cluster/settings", &json!({"serve_on": "any"})),
-            ("POST /v1/issuers/early/check", &json!({"jwt": "a"})),
-        ] {
-            let response = TestCaller::root(cluster).at(node).send(route, body.clone()).await;
-            assert!(
-                ["wrong_state", "not_found", "malformed"]
-                    .iter()
-                    .any(|code| response.code() == *code),
-                "{route}: {}",
-                response.code()
-            );
-        }
-    }
-}
-
-/// Checks that the old release's features work midway through an upgrade. Each node leads in turn,
+/// Checks that namespaces and keys work midway through an upgrade. Each node leads in turn,
 /// so that old nodes forward requests to an upgraded leader and the other way round.
-async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
+async fn namespaces_work_through_every_node(cluster: &DevCluster, step: usize) {
     for leader in 0..cluster.nodes.len() {
         cluster.make_leader(leader).await;
         for node in 0..cluster.nodes.len() {
@@ -239,11 +149,11 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     }
 }
 
-/// Checks that the features of release 0.3 work midway through an upgrade, with each node as the
+/// Checks that Vault's API, AWS's API and KMIP work midway through an upgrade, with each node as the
 /// leader. What one node creates or encrypts is read through the next.
 ///
 /// Under `serve_on = leader` a follower forwards operations, and under `any` it sends audit records.
-async fn format_5_works_through_every_node(cluster: &DevCluster, step: usize) {
+async fn protocols_work_through_every_node(cluster: &DevCluster, step: usize) {
     let nodes = cluster.nodes.len();
     for leader in 0..nodes {
         cluster.make_leader(leader).await;
@@ -293,9 +203,9 @@ async fn kmip_round_trip(cluster: &DevCluster, writer: usize, reader: usize) {
     assert_eq!(kmip::bytes(&object, tag::KEY_MATERIAL), Some(&material[..]));
 }
 
-/// Checks that the features of release 0.4 work midway through an upgrade, with each node as the
+/// Checks that XKS and CAs work midway through an upgrade, with each node as the
 /// leader. What one follower creates is used through the other.
-async fn format_6_works_under_every_leader(cluster: &DevCluster, step: usize) {
+async fn xks_and_cas_work_under_every_leader(cluster: &DevCluster, step: usize) {
     let nodes = cluster.nodes.len();
     for leader in 0..nodes {
         cluster.make_leader(leader).await;
@@ -333,19 +243,6 @@ async fn issue_and_revoke(cluster: &DevCluster, writer: usize, reader: usize, ca
     vault.send(&format!("PUT /v1/{ca}/revoke"), json!({"serial_number": serial})).await.ok();
     let path = format!("/v1/cas/{ca}/versions/1/crl");
     assert_revoked(&root.at(reader), &path, &serial.replace(':', "")).await;
-}
-
-/// Tries to create a key with a capital letter in its name through each node. Such names are
-/// allowed only from format version 4 of the replicated state. Returns each node's error code, or
-/// `None` on success.
-async fn create_capitalized_key(cluster: &DevCluster) -> Vec<Option<Code>> {
-    let key = CreateKey { name: "Payments".into(), ..CreateKey::default() };
-    let mut codes = Vec::new();
-    for node in 0..cluster.nodes.len() {
-        let rejected = cluster.direct(node).create_key(&key).await.err();
-        codes.push(rejected.map(|error| error.code().unwrap_or_else(|| panic!("{error}"))));
-    }
-    codes
 }
 
 /// Background clients that retry a failed request once, on another node.

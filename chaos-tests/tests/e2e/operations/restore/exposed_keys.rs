@@ -4,11 +4,9 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use wire::KeyToRotate;
 
-use crate::e2e::operations::released::await_newest_format;
 use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::{metric, until_status};
 
@@ -72,47 +70,4 @@ async fn exposed_keys_fail_the_check_until_their_owners_decide() {
     assert!(!run_cli(&cluster, "status --check", 0).contains("their owners"));
     eventually("the alert ends", async || gauge().await == Some(0)).await;
     assert!(run_cli(&cluster, "audit search --action update_key -o json", 0).contains("accepted"));
-}
-
-async fn upgrade(cluster: &mut DevCluster, node: usize) {
-    cluster.kill(node);
-    cluster.await_exit(node).await;
-    cluster.set_program(&binary());
-    cluster.restart(node).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mixed_cluster_agrees_on_an_eviction() {
-    let mut cluster =
-        DevCluster::start_release(&ReleaseOptions::new(&Release::V0_2.program())).await;
-    create_keys(&cluster);
-    upgrade(&mut cluster, 0).await;
-    let upgraded = cluster.direct(0);
-    let acceptance = wire::AcceptExposure { reason: "found".into() };
-
-    // A leader on the old release must reject request options that it does not know, instead of
-    // ignoring them.
-    cluster.make_leader(1).await;
-    let sign = wire::Sign { message: Some(vec![1].into()), ..wire::Sign::default() };
-    eventually("it forwards", async || upgraded.sign("ed25519", &sign).await.is_ok()).await;
-    upgraded.sign_with("ed25519", &sign.with_version(Some(1))).await.unwrap_err();
-    upgraded.stage_version("ed25519").await.unwrap_err();
-    upgraded.accept_exposure("ed25519", &acceptance).await.unwrap_err();
-
-    lose_an_hsm(&mut cluster).await;
-    assert_eq!(names(&upgraded.cluster().await.unwrap().exposed_keys), PINNED);
-    let rejected = upgraded.accept_exposure("ed25519", &acceptance).await.unwrap_err();
-    assert!(rejected.to_string().contains("format 5"), "{rejected}");
-    upgraded.stage_version("ed25519").await.unwrap_err();
-    until_status(&cluster, "both programs have the same state", LIMIT, |status| {
-        let digests: Vec<_> =
-            status.nodes.iter().filter_map(|it| it.state_digest.as_ref()).collect();
-        status.format == 4 && matches!(digests[..], [new, old] if new == old)
-    })
-    .await;
-
-    upgrade(&mut cluster, 1).await;
-    await_newest_format(&cluster).await;
-    run_cli(&cluster, "key accept-exposure ed25519 --reason found", 0);
-    assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[1..]);
 }
