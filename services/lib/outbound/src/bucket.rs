@@ -23,7 +23,7 @@ use self::config::BucketConfig;
 use self::error::BucketError;
 use self::listing::{Listing, parse_page};
 use crate::aws::xml;
-use crate::http_pool::Limits;
+use crate::http_client::Limits;
 
 const READ_BYTES_MAX: usize = 16 << 20;
 /// A page has up to 1,000 keys of 1,024 bytes, which encoding can make three times as long.

@@ -3,9 +3,12 @@
 use std::fmt;
 use std::str::FromStr;
 
+use http::header::{HOST, USER_AGENT};
+use http::{Method, Request};
+
 use crate::error::DestinationError;
-use crate::http_client::Url;
 use crate::remote::AllowedHosts;
+use crate::url::Url;
 
 /// An HTTP or HTTPS URL without a user or a query. Unlike a [`Url`], it is parsed without loading
 /// the trusted CAs, which may be missing when the node starts.
@@ -29,6 +32,15 @@ impl Endpoint {
             self.url(None)?.require_confidential()?;
         }
         Ok(self)
+    }
+
+    /// Starts building a request. `target` is an encoded path and query below the endpoint.
+    pub(crate) fn request(&self, method: Method, target: &str) -> http::request::Builder {
+        Request::builder()
+            .method(method)
+            .uri(format!("{self}{target}"))
+            .header(HOST, &self.authority)
+            .header(USER_AGENT, concat!("strongroom/", env!("CARGO_PKG_VERSION")))
     }
 
     pub(crate) fn url(&self, ca: Option<&str>) -> Result<Url, DestinationError> {

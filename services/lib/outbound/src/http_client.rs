@@ -1,153 +1,203 @@
-//! A minimal HTTP/1.1 client that sends one request per connection and does not follow redirects.
+//! The HTTP/1.1 client for all outbound requests. It follows no redirects.
+
+mod connector;
 
 use std::io;
-use std::time::{Duration, SystemTime};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, DATE, HOST, RETRY_AFTER, USER_AGENT};
-use http::{HeaderMap, Method, Request, Response, Uri};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper_util::rt::TokioIo;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioTimer;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use zeroize::Zeroizing;
 
-use crate::error::{DestinationError, SendError};
+use self::connector::{Connector, send_error};
+use crate::endpoint::Endpoint;
+use crate::error::SendError;
 use crate::proxy::Proxy;
-use crate::remote::{ATTEMPT_TIMEOUT, AllowedHosts, RemoteEndpoint};
-use crate::tls::ClientCertificate;
+use crate::remote::{ATTEMPT_TIMEOUT, RemoteEndpoint, within};
 
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
+/// S3 closes a connection after about 20 idle seconds, and a firewall may drop one silently.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
+/// The slowest transfer that does not time out.
+const BYTES_PER_SECOND_MIN: u64 = 32 << 10;
+const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 
-/// An HTTP or HTTPS URL that the node's configuration allows it to connect to.
-#[derive(Clone, Debug)]
-pub struct Url {
-    pub(crate) remote: RemoteEndpoint,
-    authority: String,
-    pub(crate) path: String,
-    /// The query string including the leading `?`, or empty.
-    query: String,
+/// A client for one server. It reuses its connections, and closes them when it is dropped.
+#[derive(Debug)]
+pub(crate) struct HttpClient {
+    connector: Connector,
+    pool: Mutex<Option<Arc<Pool>>>,
 }
 
-impl Url {
-    /// Parses a URL and checks its host against `hosts`. For HTTPS, the PEM certificates in `ca`
-    /// replace the system trust store.
-    pub fn parse(
-        text: &str,
-        ca: Option<&str>,
-        hosts: &AllowedHosts,
-    ) -> Result<Self, DestinationError> {
-        let uri: Uri = text.parse().map_err(|_| DestinationError::Url)?;
-        let authority = uri.authority().ok_or(DestinationError::Url)?.to_string();
-        let (host, port) = AllowedHosts::parse_entry(&authority).ok_or(DestinationError::Url)?;
-        let remote = match uri.scheme_str() {
-            Some("https") => RemoteEndpoint::new(host, port.unwrap_or(443), hosts)?.with_tls(ca)?,
-            Some("http") => RemoteEndpoint::new(host, port.unwrap_or(80), hosts)?,
-            _ => return Err(DestinationError::Url),
-        };
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        Ok(Self { remote, authority, path: uri.path().to_owned(), query })
+/// The limits of one request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// How long the server may be silent, in addition to the time for sending the request's body.
+    pub(crate) silence: Duration,
+    pub(crate) response_bytes: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { silence: ATTEMPT_TIMEOUT, response_bytes: 64 << 10 }
+    }
+}
+
+impl HttpClient {
+    pub(crate) fn new(endpoint: Endpoint, ca_file: Option<PathBuf>, proxy: Option<Proxy>) -> Self {
+        let connector = Connector::Configured { endpoint, ca_file, proxy };
+        Self { connector, pool: Mutex::default() }
     }
 
-    /// Fails unless the URL uses TLS or loopback, which keeps the traffic confidential.
-    pub fn require_confidential(self) -> Result<Self, DestinationError> {
-        if self.remote.is_confidential() { Ok(self) } else { Err(DestinationError::InsecureHttp) }
+    pub(crate) fn for_remote(remote: RemoteEndpoint) -> Self {
+        Self { connector: Connector::Remote(remote), pool: Mutex::default() }
     }
 
-    /// Connects through `proxy`, unless the host is exempt from it.
-    #[must_use]
-    pub fn with_proxy(self, proxy: Option<&Proxy>) -> Self {
-        Self { remote: self.remote.with_proxy(proxy), ..self }
-    }
-
-    /// Presents this client certificate if the server requests one.
-    #[must_use]
-    pub fn with_client_certificate(self, certificate: Option<&ClientCertificate>) -> Self {
-        Self { remote: self.remote.with_client_certificate(certificate), ..self }
-    }
-
-    /// The lowercase host, without a port or IPv6 brackets.
-    pub fn host(&self) -> &str {
-        &self.remote.host
-    }
-
-    /// Starts building a POST request.
-    pub(crate) fn post_builder(&self, path: &str, media_type: &str) -> http::request::Builder {
-        self.request_builder(Method::POST, path).header(CONTENT_TYPE, media_type)
-    }
-
-    pub(crate) fn request_builder(&self, method: Method, path: &str) -> http::request::Builder {
-        Request::builder()
-            .method(method)
-            .uri(format!("{path}{}", self.query))
-            .header(HOST, &self.authority)
-            .header(USER_AGENT, concat!("strongroom/", env!("CARGO_PKG_VERSION")))
-            .header(CONNECTION, "close")
-    }
-
-    /// Sends the request. An oversized or truncated response is returned with its status and an
-    /// empty body.
-    pub(crate) async fn post(
+    /// Sends a request once, and reads the whole response.
+    pub(crate) async fn send(
         &self,
-        head: http::request::Builder,
-        body: String,
+        request: Request<Bytes>,
+        limits: Limits,
     ) -> Result<Response<Bytes>, SendError> {
-        Ok(self.exchange(head, body).await?.map(Result::unwrap_or_default))
+        let (head, body) = self.exchange(request, limits).await?.into_parts();
+        Ok(Response::from_parts(head, body?))
     }
 
-    /// Sends the request. The response contains either the body or the error from reading it.
+    /// Like [`Self::send`], but still returns the status if the body is too long or breaks off.
     pub(crate) async fn exchange(
         &self,
-        head: http::request::Builder,
-        body: String,
+        request: Request<Bytes>,
+        limits: Limits,
     ) -> Result<Response<Result<Bytes, SendError>>, SendError> {
-        let request = head.body(Full::new(Bytes::from(body))).map_err(io::Error::other)?;
-        let exchange = |stream| async {
-            let handshake = hyper::client::conn::http1::Builder::new()
-                .title_case_headers(true)
-                .handshake(TokioIo::new(stream));
-            let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
-            let response = async move {
-                let (head, body) =
-                    sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-                let body = match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
-                    Ok(body) => Ok(body.to_bytes()),
-                    Err(error) if error.is::<LengthLimitError>() => {
-                        Err(SendError::TooLong(RESPONSE_BYTES_MAX))
-                    }
-                    Err(_) => Err(SendError::BrokenOff),
-                };
-                Ok(Response::from_parts(head, body))
-            };
-            let driven = async {
-                // Ignore connection errors here, because the response future reports them too.
-                drop(connection.await);
-                std::future::pending().await
-            };
-            tokio::select! { response = response => response, never = driven => never }
-        };
-        self.remote.with_connection(ATTEMPT_TIMEOUT, exchange).await
-    }
-}
-
-/// Returns the body of a 2xx response, or an error for any other status.
-pub(crate) fn success_body<B>(response: Response<B>) -> Result<B, SendError> {
-    if response.status().is_success() {
-        return Ok(response.into_body());
-    }
-    Err(SendError::Refused {
-        status: response.status().as_u16(),
-        retry_after: retry_after(response.headers()),
-    })
-}
-
-/// Parses the `Retry-After` header, which holds either seconds or a date (RFC 9110, section
-/// 10.2.3). A date is measured against the response's `Date` header, if there is one.
-#[expect(clippy::disallowed_methods, reason = "the time only paces retries")]
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = |name| headers.get::<http::HeaderName>(name)?.to_str().ok();
-    let date = |name| httpdate::parse_http_date(text(name)?).ok();
-    match text(RETRY_AFTER)?.parse() {
-        Ok(seconds) => Some(Duration::from_secs(seconds)),
-        Err(_) => {
-            date(RETRY_AFTER)?.duration_since(date(DATE).unwrap_or_else(SystemTime::now)).ok()
+        let new_pool = || Arc::new(Pool::new(self.connector.clone()));
+        let pool = Arc::clone(self.pool().get_or_insert_with(new_pool));
+        let result = pool.exchange(request, limits).await;
+        // Whatever broke this connection has probably broken the idle ones too, and a server that
+        // rejects a request may not have read its body. Requests in progress keep the old pool.
+        if !matches!(&result, Ok(response) if response.status().is_success() && response.body().is_ok())
+        {
+            self.pool().take_if(|current| Arc::ptr_eq(current, &pool));
         }
+        result
+    }
+
+    fn pool(&self) -> MutexGuard<'_, Option<Arc<Pool>>> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Debug)]
+struct Pool {
+    client: Client<Connector, Full<Bytes>>,
+    /// Closes the sockets. hyper alone would wait forever to flush one that the server does not read.
+    _cancel_tasks: DropGuard,
+}
+
+impl Pool {
+    fn new(connector: Connector) -> Self {
+        let token = CancellationToken::new();
+        let client = Client::builder(CancellableExecutor(token.clone()))
+            .http1_title_case_headers(true)
+            .pool_idle_timeout(IDLE_TIME_MAX)
+            .pool_timer(TokioTimer::new())
+            .build(connector);
+        Self { client, _cancel_tasks: token.drop_guard() }
+    }
+
+    async fn exchange(
+        &self,
+        request: Request<Bytes>,
+        limits: Limits,
+    ) -> Result<Response<Result<Bytes, SendError>>, SendError> {
+        let head_timeout = limits.silence + transfer_time(request.body().len());
+        let response = within(head_timeout, self.client.request(request.map(Full::new))).await?;
+        let (head, body) = response.map_err(|error| send_error(&error))?.into_parts();
+        let body_timeout = limits.silence + transfer_time(limits.response_bytes);
+        match within(body_timeout, read_body(body, limits)).await? {
+            Err(timeout @ SendError::Timeout(_)) => Err(timeout),
+            body => Ok(Response::from_parts(head, body)),
+        }
+    }
+}
+
+#[derive(Clone)]
+struct CancellableExecutor(CancellationToken);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for CancellableExecutor {
+    fn execute(&self, task: F) {
+        tokio::spawn(self.0.clone().run_until_cancelled_owned(task));
+    }
+}
+
+async fn read_body(mut body: Incoming, limits: Limits) -> Result<Bytes, SendError> {
+    // A small response may contain a secret, of which a growing buffer would leave copies.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(SMALL_RESPONSE_BYTES));
+    while let Some(frame) = within(limits.silence, body.frame()).await? {
+        let data = frame.map_err(|_| SendError::BrokenOff)?.into_data().unwrap_or_default();
+        if bytes.len() + data.len() > limits.response_bytes {
+            return Err(SendError::TooLong(limits.response_bytes));
+        }
+        bytes.extend_from_slice(&data);
+    }
+    Ok(std::mem::take(&mut *bytes).into())
+}
+
+fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs(bytes as u64 / BYTES_PER_SECOND_MIN)
+}
+
+/// hyper's own message is often only "connection error".
+pub(crate) fn with_cause(error: &dyn std::error::Error) -> io::Error {
+    let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+    io::Error::other(format!("{error}{cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Method;
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+    use tokio::time;
+
+    use super::*;
+    use crate::error::DestinationError;
+
+    #[tokio::test]
+    async fn a_timeout_abandons_a_request_that_the_server_does_not_read() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint: Endpoint =
+            format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let client = HttpClient::new(endpoint.clone(), None, None);
+        let body = Bytes::from(vec![0; 64 << 20]);
+        let request = endpoint.request(Method::PUT, "/").body(body.clone()).unwrap();
+        let stalls = async {
+            let mut stream = listener.accept().await.unwrap().0;
+            stream.read_u8().await.unwrap();
+            time::pause();
+            stream
+        };
+        let (result, _open) = tokio::join!(client.send(request, Limits::default()), stalls);
+        assert!(matches!(result, Err(SendError::Timeout(_))), "{result:?}");
+        time::sleep(Duration::from_secs(1)).await;
+        assert!(body.is_unique(), "the connection's task must have ended");
+    }
+
+    #[tokio::test]
+    async fn an_error_of_the_connector_keeps_its_kind() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Endpoint::https(&listener.local_addr().unwrap().to_string());
+        let ca_file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&ca_file, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----")
+            .unwrap();
+        let client = HttpClient::new(endpoint.clone(), Some(ca_file.path().into()), None);
+        let request = endpoint.request(Method::GET, "/").body(Bytes::new()).unwrap();
+        let error = client.send(request, Limits::default()).await.unwrap_err();
+        assert!(matches!(error, SendError::DestinationError(DestinationError::NoTrustedCa)));
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION};
 use http::{HeaderValue, Method};
-use tokio::time::timeout;
 
 use crate::error::SendError;
-use crate::http_client::{Url, success_body};
+use crate::remote::within;
+use crate::url::{Url, success_body};
 
 const JSON: &str = "application/json";
 /// The `Accept` header. Kubernetes responds with 406 unless it includes the JWKS media type.
@@ -52,10 +52,8 @@ impl Url {
             value.set_sensitive(true);
             head = head.header(AUTHORIZATION, value);
         }
-        let response =
-            timeout(REQUEST_TIMEOUT, self.exchange(head.header(ACCEPT, ACCEPTED_TYPES), body))
-                .await;
-        success_body(response.map_err(|_| SendError::Timeout(REQUEST_TIMEOUT))??)?
+        let exchange = self.exchange(head.header(ACCEPT, ACCEPTED_TYPES), body);
+        success_body(within(REQUEST_TIMEOUT, exchange).await??)?
     }
 }
 

@@ -2,18 +2,26 @@
 //! section 9.3.6).
 
 use std::io;
-use std::path::PathBuf;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::{HeaderValue, Request};
+use http_body_util::Empty;
+use hyper::client::conn::http1;
+use hyper::upgrade::Upgraded;
+use hyper_util::client::proxy::matcher::Matcher;
+use hyper_util::rt::TokioIo;
 use model_types::Network;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
 use crate::error::SendError;
-
-const RESPONSE_HEAD_MAX: usize = 8 << 10;
+use crate::http_client::with_cause;
+use crate::remote::Stream;
 
 /// Where a proxy listens, and which hosts are reached without it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -26,22 +34,17 @@ pub struct Proxy {
     pub exceptions: Vec<NoProxy>,
 }
 
-/// Hosts that are reached directly.
+/// Hosts that are reached directly: a domain with its subdomains, or a network. Host names are not
+/// resolved, so a network matches only hosts that are written as an IP address.
 #[derive(Clone, Debug, PartialEq)]
-pub enum NoProxy {
-    /// Matches this domain and all its subdomains.
-    Domain(String),
-    /// Matches hosts written as an IP address within this network. Host names are not resolved, so
-    /// they never match.
-    Network(Network),
-}
+pub struct NoProxy(String);
 
 impl NoProxy {
     /// Reads `example.com`, `.example.com`, `*.example.com`, an address, or a network such as `10.0.0.0/8`.
     pub fn parse(text: &str) -> Option<Self> {
         let domain = text.strip_prefix("*.").or(text.strip_prefix('.')).unwrap_or(text);
-        let network = text.parse().ok().map(Self::Network);
-        network.or_else(|| model_types::host::canonical(domain).ok().map(Self::Domain))
+        let network = text.parse::<Network>().ok().map(|network| network.to_string());
+        network.or_else(|| model_types::host::canonical(domain).ok()).map(Self)
     }
 
     /// The hosts that must always bypass a proxy. Secrets may be sent to loopback without TLS, so
@@ -49,58 +52,70 @@ impl NoProxy {
     pub fn loopback() -> impl Iterator<Item = Self> {
         ["localhost", "127.0.0.0/8", "::1"].into_iter().filter_map(Self::parse)
     }
-
-    fn matches(&self, host: &str) -> bool {
-        match self {
-            Self::Domain(domain) => {
-                host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-            }
-            Self::Network(network) => host.parse().is_ok_and(|address| network.contains(address)),
-        }
-    }
 }
 
 impl Proxy {
     pub(crate) fn applies_to(&self, host: &str) -> bool {
-        !self.exceptions.iter().any(|exception| exception.matches(host))
+        let exceptions: Vec<_> = self.exceptions.iter().map(|entry| entry.0.as_str()).collect();
+        // The matcher only decides whether a proxy is used, so any address serves.
+        let matcher = Matcher::builder().all("proxy").no(exceptions.join(",")).build();
+        let target = format!("https://{}", authority(host, 443)).parse().ok();
+        target.is_none_or(|target| matcher.intercept(&target).is_some())
     }
 
-    pub(crate) async fn tunnel(&self, host: &str, port: u16) -> Result<TcpStream, SendError> {
-        let target =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let result = self.connect(&target).await;
-        result.map_err(|cause| SendError::Proxy { address: self.address.clone(), cause })
+    pub(crate) async fn tunnel(&self, host: &str, port: u16) -> Result<Box<dyn Stream>, SendError> {
+        match self.connect(&authority(host, port)).await {
+            Ok(tunnel) => Ok(Box::new(TokioIo::new(tunnel))),
+            Err(cause) => Err(SendError::Proxy { address: self.address.clone(), cause }),
+        }
     }
 
-    async fn connect(&self, target: &str) -> io::Result<TcpStream> {
-        let mut request = Zeroizing::new(format!("CONNECT {target} HTTP/1.1\r\nHost: {target}"));
+    /// `hyper-util`'s own `Tunnel` would not tell with which status the proxy rejects a request.
+    async fn connect(&self, target: &str) -> io::Result<Upgraded> {
+        let mut request = Request::connect(target).header(HOST, target);
         if let Some(file) = &self.credentials_file {
-            let credentials = files::read_text(file).map_err(io::Error::other)?;
-            request.push_str("\r\nProxy-Authorization: Basic ");
-            STANDARD.encode_string(credentials.trim(), &mut request);
+            request = request.header(PROXY_AUTHORIZATION, authorization(file)?);
         }
-        request.push_str("\r\n\r\n");
-        let mut stream = TcpStream::connect(&self.address).await?;
-        let mut head = Vec::new();
-        stream.write_all(request.as_bytes()).await?;
-        // Read one byte at a time, because everything after the response headers belongs to the
-        // tunnel.
-        while !head.ends_with(b"\r\n\r\n") && head.len() < RESPONSE_HEAD_MAX {
-            head.push(stream.read_u8().await?);
-        }
-        let head = String::from_utf8_lossy(&head);
-        let cause = match head.split_whitespace().nth(1).and_then(|it| it.parse::<u16>().ok()) {
-            Some(200..300) => return Ok(stream),
-            Some(407) => "it requires a valid `proxy_credentials_file` (status 407)".to_owned(),
-            Some(status) => format!("it rejects CONNECT to {target} with status {status}"),
-            None => "its response is not HTTP".to_owned(),
+        let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
+        let stream = TcpStream::connect(&self.address).await?;
+        stream.set_nodelay(true)?;
+        let failed = |error: hyper::Error| with_cause(&error);
+        let handshake =
+            http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
+        let (mut sender, connection) = handshake.await.map_err(failed)?;
+        let upgrade = async {
+            let response = sender.send_request(request).await.map_err(failed)?;
+            let cause = match response.status().as_u16() {
+                200..300 => return hyper::upgrade::on(response).await.map_err(failed),
+                407 => "it requires a valid `proxy_credentials_file` (status 407)".to_owned(),
+                status => format!("it rejects CONNECT to {target} with status {status}"),
+            };
+            Err(io::Error::other(cause))
         };
-        Err(io::Error::other(cause))
+        let drive = async { connection.with_upgrades().await.map_err(failed) };
+        Ok(tokio::try_join!(biased; upgrade, drive)?.0)
     }
+}
+
+fn authority(host: &str, port: u16) -> String {
+    match host.parse::<IpAddr>() {
+        Ok(address) => SocketAddr::new(address.to_canonical(), port).to_string(),
+        Err(_) => format!("{host}:{port}"),
+    }
+}
+
+fn authorization(file: &Path) -> io::Result<HeaderValue> {
+    let credentials = files::read_text(file).map_err(io::Error::other)?;
+    let encoded = Zeroizing::new(STANDARD.encode(credentials.trim()));
+    let header = Bytes::from_owner(Zeroizing::new(["Basic ", &encoded].concat()));
+    let mut header = HeaderValue::from_maybe_shared(header).map_err(io::Error::other)?;
+    header.set_sensitive(true);
+    Ok(header)
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -115,12 +130,11 @@ mod tests {
             ("192.0.2.0/24", "192.0.2.7", true),
             ("192.0.2.0/24", "198.51.100.7", false),
             ("::1", "::1", true),
+            ("127.0.0.0/8", "::ffff:127.0.0.1", true),
         ] {
-            assert_eq!(
-                NoProxy::parse(exception).unwrap().matches(host),
-                matches,
-                "{exception} {host}"
-            );
+            let exceptions = vec![NoProxy::parse(exception).unwrap()];
+            let proxy = Proxy { exceptions, ..Proxy::default() };
+            assert_eq!(proxy.applies_to(host), !matches, "{exception} {host}");
         }
         assert_eq!(NoProxy::parse("a.example,b.example"), None);
     }
@@ -144,7 +158,34 @@ mod tests {
                 crate::tests::serve(&listener, "\r\n\r\n", &response)
             );
             assert!(request.contains("\r\nProxy-Authorization: Basic dXNlcjpwYXNzd29yZA==\r\n"));
-            assert!(result.unwrap_err().to_string().contains(expected));
+            assert!(result.err().unwrap().to_string().contains(expected));
         }
+    }
+
+    #[tokio::test]
+    async fn a_tunnel_keeps_early_bytes_and_can_be_half_closed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy =
+            Proxy { address: listener.local_addr().unwrap().to_string(), ..Proxy::default() };
+        let client = async {
+            let mut tunnel = proxy.tunnel("a.invalid", 514).await.unwrap();
+            tunnel.write_all(b"sent").await.unwrap();
+            tunnel.shutdown().await.unwrap();
+            let mut received = String::new();
+            tunnel.read_to_string(&mut received).await.unwrap();
+            received
+        };
+        let server = async {
+            let mut stream = listener.accept().await.unwrap().0;
+            stream.read_u8().await.unwrap();
+            stream.write_all(b"HTTP/1.0 200 Connection established\r\n\r\nearly").await.unwrap();
+            let mut received = String::new();
+            stream.read_to_string(&mut received).await.unwrap();
+            stream.write_all(b" late").await.unwrap();
+            received
+        };
+        let (by_client, by_server) = tokio::join!(client, server);
+        assert_eq!(by_client, "early late");
+        assert!(by_server.ends_with("\r\nHost: a.invalid:514\r\n\r\nsent"), "{by_server}");
     }
 }

@@ -107,18 +107,19 @@ impl RemoteEndpoint {
         time_limit: Duration,
         exchange: impl FnOnce(Box<dyn Stream>) -> F,
     ) -> Result<T, SendError> {
-        timeout(time_limit, async { exchange(self.connect().await?).await })
-            .await
-            .unwrap_or(Err(SendError::Timeout(time_limit)))
+        within(time_limit, async { exchange(self.connect().await?).await }).await?
     }
 
     pub(crate) async fn connect(&self) -> Result<Box<dyn Stream>, SendError> {
         let stream = match &self.proxy {
             Some(proxy) => proxy.tunnel(&self.host, self.port).await?,
-            None => self.dial().await?,
+            None => {
+                let stream = self.dial().await?;
+                stream.set_nodelay(true)?;
+                Box::new(stream)
+            }
         };
-        stream.set_nodelay(true)?;
-        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
+        let Some(tls) = &self.tls else { return Ok(stream) };
         Ok(Box::new(tls.connect(&self.host, stream).await?))
     }
 
@@ -135,6 +136,11 @@ impl RemoteEndpoint {
         }
         Err(failure)
     }
+}
+
+/// Fails with [`SendError::Timeout`] unless `step` ends in time.
+pub(crate) async fn within<F: Future>(limit: Duration, step: F) -> Result<F::Output, SendError> {
+    timeout(limit, step).await.map_err(|_| SendError::Timeout(limit))
 }
 
 fn is_link_local(address: IpAddr) -> bool {

@@ -11,8 +11,8 @@ use values::SyslogFraming;
 use crate::batch::SinkBatch;
 use crate::error::SendError;
 use crate::file::LogFile;
-use crate::http_client::{Url, success_body};
 use crate::remote::RemoteEndpoint;
+use crate::url::{Url, success_body};
 use crate::{otlp, syslog};
 
 type SendFuture<'a> = Pin<Box<dyn Future<Output = Result<u64, SendError>> + Send + 'a>>;

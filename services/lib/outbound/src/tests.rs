@@ -315,7 +315,7 @@ fn retry_after_may_be_a_date() {
         .status(503)
         .header("date", "Sun, 06 Nov 1994 08:49:37 GMT")
         .header("retry-after", "Sun, 06 Nov 1994 08:50:07 GMT");
-    let error = http_client::success_body(response.body(()).unwrap()).unwrap_err();
+    let error = url::success_body(response.body(()).unwrap()).unwrap_err();
     assert_eq!(format!("{error:?}"), "Refused { status: 503, retry_after: Some(30s) }");
 }
 

@@ -14,11 +14,11 @@ use rustls::{
 };
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::error::{DestinationError, SendError};
+use crate::remote::Stream;
 
 /// The files of a client certificate. They are read for each connection, so a renewal needs no restart.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,8 +77,8 @@ impl Tls {
     pub(crate) async fn connect(
         &self,
         host: &str,
-        stream: TcpStream,
-    ) -> Result<TlsStream<TcpStream>, SendError> {
+        stream: Box<dyn Stream>,
+    ) -> Result<TlsStream<Box<dyn Stream>>, SendError> {
         let builder = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .expect("the crypto provider supports the default TLS versions")

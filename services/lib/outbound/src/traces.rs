@@ -11,9 +11,9 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::error::SendError;
-use crate::http_client::{Url, success_body};
 use crate::metrics::{SPANS_DROPPED, SPANS_EXPORTED};
 use crate::otlp::spans::{self, Span};
+use crate::url::{Url, success_body};
 
 const QUEUED_SPANS_MAX: usize = 16_384;
 const BATCH_SPANS_MAX: usize = 2048;

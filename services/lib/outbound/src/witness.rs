@@ -3,7 +3,7 @@
 use merkle_log::{Hash, proof};
 
 use crate::error::SendError;
-use crate::http_client::{Url, success_body};
+use crate::url::{Url, success_body};
 
 /// A witness's response to a submitted checkpoint.
 #[derive(Debug, Eq, PartialEq)]

@@ -18,7 +18,7 @@ use super::signature::encode;
 use super::{Region, now, xml};
 use crate::endpoint::Endpoint;
 use crate::error::SendError;
-use crate::http_pool::{HttpPool, Limits};
+use crate::http_client::{HttpClient, Limits};
 use crate::proxy::Proxy;
 
 /// The length of a session that STS grants by default.
@@ -41,7 +41,8 @@ pub struct WebIdentity {
 pub(crate) struct RoleSession {
     role: String,
     token_file: PathBuf,
-    sts: HttpPool,
+    endpoint: Endpoint,
+    sts: HttpClient,
     /// Locked during an exchange, so that concurrent requests share its result.
     cached: Mutex<Option<Cached>>,
 }
@@ -67,7 +68,8 @@ impl RoleSession {
         Self {
             role,
             token_file,
-            sts: HttpPool::new(endpoint, ca_file, proxy),
+            sts: HttpClient::new(endpoint.clone(), ca_file, proxy),
+            endpoint,
             cached: Mutex::default(),
         }
     }
@@ -110,13 +112,13 @@ impl RoleSession {
     async fn assume_role(&self) -> Result<(Credentials, SystemTime), CredentialsError> {
         let token = read_token(&self.token_file).map_err(CredentialsError::Unreadable)?;
         self.exchange(&token).await.map_err(|cause| CredentialsError::Exchange {
-            endpoint: self.sts.endpoint.to_string(),
+            endpoint: self.endpoint.to_string(),
             cause: cause.into(),
         })
     }
 
     async fn exchange(&self, token: &str) -> Result<(Credentials, SystemTime), RequestError> {
-        self.sts.endpoint.clone().require_confidential().map_err(SendError::from)?;
+        self.endpoint.clone().require_confidential().map_err(SendError::from)?;
         // The token goes in the body, because servers log URLs.
         let form = format!(
             "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleSessionName=strongroom\
@@ -125,7 +127,7 @@ impl RoleSession {
             encode(token)
         );
         let request = self
-            .sts
+            .endpoint
             .request(Method::POST, "/")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Bytes::from_owner(Zeroizing::new(form.into_bytes())))

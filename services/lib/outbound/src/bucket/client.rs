@@ -19,8 +19,9 @@ use crate::aws::credentials::{Credentials, CredentialsProvider};
 use crate::aws::error::{Rejection, RequestError};
 use crate::aws::signature::{Signer, canonical_target};
 use crate::aws::{Region, now, xml};
+use crate::endpoint::Endpoint;
 use crate::error::SendError;
-use crate::http_pool::{HttpPool, Limits};
+use crate::http_client::{HttpClient, Limits};
 
 const RETRY_DELAYS: [Duration; 3] =
     [Duration::from_millis(20), Duration::from_millis(150), Duration::from_millis(600)];
@@ -47,7 +48,8 @@ pub(super) struct Call<'a> {
 
 #[derive(Debug)]
 pub(super) struct Client {
-    http: HttpPool,
+    endpoint: Endpoint,
+    http: HttpClient,
     bucket_path: String,
     region: Region,
     credentials: CredentialsProvider,
@@ -64,7 +66,8 @@ impl Client {
         let BucketConfig { region, ca_file, credentials, proxy, .. } = config;
         let credentials =
             CredentialsProvider::new(credentials, &region, ca_file.clone(), proxy.clone());
-        Self { http: HttpPool::new(endpoint, ca_file, proxy), bucket_path, region, credentials }
+        let http = HttpClient::new(endpoint.clone(), ca_file, proxy);
+        Self { endpoint, http, bucket_path, region, credentials }
     }
 
     /// Returns the first successful response, or the last error.
@@ -74,7 +77,7 @@ impl Client {
         let started = Instant::now();
         let mut delays = RETRY_DELAYS.into_iter();
         loop {
-            // Boxed, because a TLS handshake would make the future of every caller very large.
+            // Boxed, because an attempt would make the future of every caller very large.
             let error = match Box::pin(self.attempt(call, &checksums)).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
@@ -94,7 +97,7 @@ impl Client {
     }
 
     fn error(&self, call: &Call<'_>, cause: RequestError) -> BucketError {
-        let endpoint = self.http.endpoint.to_string();
+        let endpoint = self.endpoint.to_string();
         BucketError::Request { operation: call.operation, endpoint, cause: cause.into() }
     }
 
@@ -132,7 +135,7 @@ impl Client {
             None => self.bucket_path.clone(),
         };
         let mut builder =
-            self.http.request(call.method.clone(), &canonical_target(&path, call.query));
+            self.endpoint.request(call.method.clone(), &canonical_target(&path, call.query));
         if matches!(call.method, Method::PUT | Method::POST) {
             // S3 requires the length even of an empty body, for which hyper omits it.
             builder = builder.header(CONTENT_LENGTH, call.body.len());

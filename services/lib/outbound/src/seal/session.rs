@@ -17,7 +17,7 @@ use crate::aws::signature::{Signer, encode};
 use crate::aws::web_identity::read_token;
 use crate::endpoint::Endpoint;
 use crate::error::SendError;
-use crate::http_pool::{HttpPool, Limits};
+use crate::http_client::{HttpClient, Limits};
 
 /// Enough for a request with a large JWT. A buffer that grows would leave copies that are not wiped.
 const BODY_CAPACITY_BYTES: usize = 16 << 10;
@@ -125,8 +125,8 @@ impl<'a> Session<'a> {
         let endpoint = endpoint.clone().require_confidential()?;
         // A proxy could read a request that is sent to loopback without TLS.
         let proxy = self.config.proxy.clone().filter(|_| endpoint.is_https);
-        let pool = HttpPool::new(endpoint, self.config.ca_file.clone(), proxy);
-        let mut builder = pool.request(Method::POST, target).header(CONTENT_TYPE, post.media_type);
+        let mut builder =
+            endpoint.request(Method::POST, target).header(CONTENT_TYPE, post.media_type);
         for (name, value) in &post.headers {
             builder = builder.header(*name, value.as_str());
         }
@@ -135,7 +135,8 @@ impl<'a> Session<'a> {
         if let Some(signer) = post.signer {
             signer.sign(&mut head, &sha256(&body));
         }
-        pool.send(Request::from_parts(head, body), Limits::default()).await
+        let client = HttpClient::new(endpoint, self.config.ca_file.clone(), proxy);
+        client.send(Request::from_parts(head, body), Limits::default()).await
     }
 }
 
