@@ -10,6 +10,7 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use crypto::backup::Identities;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -161,10 +162,13 @@ impl Bucket {
         prefix: &str,
         suffix: &str,
     ) -> io::Result<BTreeMap<String, StoredObject>> {
+        const RESERVED: &AsciiSet =
+            &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+        let encode = |text: &str| utf8_percent_encode(text, RESERVED).to_string();
         let mut objects = BTreeMap::<String, _>::new();
         loop {
             let marker = objects.last_key_value().map_or("", |(name, _)| name);
-            let query = format!("?marker={marker}&prefix={prefix}/").replace('/', "%2F");
+            let query = format!("?marker={}&prefix={}%2F", encode(marker), encode(prefix));
             let page = self.request("GET", &query, "").await?;
             for entry in page.split("<Contents>").skip(1) {
                 let object = StoredObject {

@@ -1,8 +1,11 @@
 //! The kinds of object that files can declare, with their fields and routes.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
 use model_types::{CA_KEY_PREFIX, Namespace};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 /// A kind of object. Objects are created in this order, so each kind may depend only on earlier ones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -327,13 +330,7 @@ impl ObjectId {
         if self.kind() != Kind::Settings {
             path.push('/');
             // Aliases and keys can have slashes and other reserved characters in their names.
-            for byte in self.name.bytes() {
-                if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-                    path.push(byte.into());
-                } else {
-                    write!(path, "%{byte:02X}").expect("writing to a string cannot fail");
-                }
-            }
+            path.extend(utf8_percent_encode(&self.name, RESERVED));
         }
         path
     }

@@ -78,19 +78,7 @@ pub(super) fn fields(query: &str) -> Query {
 }
 
 fn decode(text: &str) -> String {
-    percent_decode(&text.replace('+', " "))
-}
-
-pub(super) fn percent_decode(text: &str) -> String {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for chunk in pieces.map(str::as_bytes) {
-        match chunk.get(..2).and_then(|digits| hex::decode(digits).ok()) {
-            Some(byte) => bytes.extend(byte.iter().chain(&chunk[2..])),
-            None => bytes.extend(b"%".iter().chain(chunk)),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_encoding::percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

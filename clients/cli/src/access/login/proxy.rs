@@ -5,9 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use client::{Error, Proxy};
 use http::uri::Authority;
 use http::{HeaderValue, Uri};
-use model_types::Network;
-
-use super::callback::percent_decode;
+use hyper_util::client::proxy::matcher::Matcher;
+use percent_encoding::percent_decode_str;
 
 pub(crate) fn from_environment(target: &Uri) -> Result<Option<Proxy>, Error> {
     select(target, |name| std::env::var(name).ok())
@@ -19,7 +18,7 @@ fn select(target: &Uri, variable: impl Fn(&str) -> Option<String>) -> Result<Opt
         |names: [&str; 2]| names.into_iter().filter_map(&variable).find(|it| !it.trim().is_empty());
     let Some(url) = first(["https_proxy", "HTTPS_PROXY"]) else { return Ok(None) };
     let exceptions = first(["no_proxy", "NO_PROXY"]).unwrap_or_default();
-    if exceptions.split([',', ' ']).any(|entry| exempts(entry, target)) {
+    if is_exempt(target, &exceptions) {
         return Ok(None);
     }
     // The error omits the proxy URL, because it may contain a password.
@@ -35,27 +34,32 @@ fn parse_proxy(url: &str) -> Option<Proxy> {
     let has_valid_port = uri.port().is_some() || uri.authority()?.as_str() == uri.host()?;
     let authorization = user.and_then(|user| {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
-        let pair = format!("{}:{}", percent_decode(name), percent_decode(password));
+        let pair: Vec<u8> = percent_decode_str(&format!("{name}:{password}")).collect();
         HeaderValue::try_from(format!("Basic {}", STANDARD.encode(pair))).ok()
     });
     let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
     (is_http && has_valid_port).then(|| Proxy::new(uri, authorization))
 }
 
-/// Returns whether a `NO_PROXY` entry matches `target`. An entry is `*`, a network, or an address
-/// or domain with an optional port. A domain includes its subdomains.
-fn exempts(entry: &str, target: &Uri) -> bool {
-    let normalized = |host: &str| host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
-    let host = normalized(target.host().unwrap_or_default());
-    if let Ok(network) = entry.parse::<Network>() {
-        return host.parse().is_ok_and(|address| network.contains(address));
+fn is_exempt(target: &Uri, no_proxy: &str) -> bool {
+    let port = target.port_u16().unwrap_or(443);
+    let entries: Vec<_> =
+        no_proxy.split([',', ' ']).map(|entry| for_matcher(entry, port)).collect();
+    // The matcher only decides whether a proxy is used, so any address serves.
+    Matcher::builder().all("proxy").no(entries.join(",")).build().intercept(target).is_none()
+}
+
+/// Rewrites the forms of a `NO_PROXY` entry that the matcher lacks: a port, brackets, `*.domain`,
+/// and `*` for IP addresses. An entry with another port stays as it is, and matches nothing.
+fn for_matcher(entry: &str, port: u16) -> String {
+    if entry == "*" {
+        return "*,0.0.0.0/0,::/0".to_owned();
     }
-    entry == "*"
-        || entry.trim_start_matches("*.").parse().is_ok_and(|entry: Authority| {
-            let prefix = host.strip_suffix(&normalized(entry.host()));
-            prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'))
-                && entry.port_u16().is_none_or(|port| port == target.port_u16().unwrap_or(443))
-        })
+    let entry = entry.trim_start_matches("*.");
+    let authority = entry.parse::<Authority>().ok();
+    let authority =
+        authority.filter(|authority| authority.port_u16().is_none_or(|own| own == port));
+    authority.as_ref().map_or(entry, Authority::host).trim_matches(['[', ']']).to_owned()
 }
 
 #[cfg(test)]
@@ -77,7 +81,8 @@ mod tests {
             ("id.example", ".example", true),
             ("id.example", "*.example:443", true),
             ("id.example", "d.example,id,.,,id.example:8443,10.0.0.0/8", false),
-            ("10.1.2.3", "10.0.0.0/8", true),
+            ("10.1.2.3", "*", true),
+            ("10.1.2.3", "a 10.0.0.0/8", true),
             ("10.1.2.3", "10.2.0.0/16", false),
             ("[::1]:9", "::1", true),
             ("[::1]:9", "[::1]:9", true),
