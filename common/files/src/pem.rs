@@ -4,13 +4,14 @@
 //! The output is in the strict form of RFC 7468, section 3, which every parser accepts. The ASN.1
 //! content is not validated here.
 
-mod der;
 mod trusted;
 
 use std::str;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use der::asn1::AnyRef;
+use der::{Decode, Header, Tag, Tagged};
 use zeroize::Zeroizing;
 
 use crate::foreign::{ForeignFormat, enter_sequence};
@@ -72,7 +73,7 @@ pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
 pub fn certificate_chain(bytes: &[u8]) -> Result<String, FileErrorKind> {
     let pem = certificates(bytes)?;
     let sections = sections(&pem)?;
-    let names = |at: usize| der::issuer_and_subject(&sections.get(at)?.decode().ok()?);
+    let names = |at: usize| issuer_and_subject(&sections.get(at)?.decode().ok()?);
     let is_root_first = names(0).zip(names(1)).is_some_and(|(first, second)| {
         let has_issued = |(_, subject): &(_, _), (issuer, _): &(_, _)| subject == issuer;
         has_issued(&first, &second) && !has_issued(&second, &first)
@@ -81,6 +82,16 @@ pub fn certificate_chain(bytes: &[u8]) -> Result<String, FileErrorKind> {
         return Ok(pem);
     }
     Ok(sections.iter().rev().map(|section| section.to_pem().to_string()).collect())
+}
+
+/// The encoded issuer and subject of a certificate.
+fn issuer_and_subject(certificate: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let signed = *Vec::<AnyRef<'_>>::from_der(certificate).ok()?.first()?;
+    let fields: Vec<AnyRef<'_>> = signed.decode_as().ok()?;
+    // Skip the optional version, which has a context-specific tag.
+    let mut fields = fields.into_iter().filter(|field| !field.tag().is_context_specific());
+    // The serial number and the algorithm precede the issuer, and the validity the subject.
+    Some((fields.nth(2)?.value().to_vec(), fields.nth(1)?.value().to_vec()))
 }
 
 /// Returns the certificate signing request in a PEM file, without the file's other sections.
@@ -208,17 +219,10 @@ fn is_der_certificate(bytes: &[u8]) -> bool {
 
 /// Returns the content if the input is a single DER sequence, which may be truncated.
 fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
-    let (&length, rest) = bytes.strip_prefix(&[0x30])?.split_first()?;
-    let (length, content) = match length {
-        0..0x80 => (usize::from(length), rest),
-        0x81..=0x84 => {
-            let (length, content) = rest.split_at_checked(usize::from(length - 0x80))?;
-            (length.iter().fold(0, |all, byte| all << 8 | usize::from(*byte)), content)
-        }
-        0x80 | 0x85.. => return None,
-    };
+    let (header, content) = Header::from_der_partial(bytes).ok()?;
+    let length = usize::try_from(header.length()).ok()?;
     // The sequence tag 0x30 is also the ASCII digit `0`, so rule out plain text.
-    (content.len() <= length && !bytes.is_ascii()).then_some(content)
+    (header.tag() == Tag::Sequence && content.len() <= length && !bytes.is_ascii()).then_some(content)
 }
 
 fn sections(text: &str) -> Result<Vec<Section<'_>>, FileErrorKind> {

@@ -1,25 +1,21 @@
 //! DER encoding of RSA and elliptic-curve public keys as `SubjectPublicKeyInfo` (RFC 5280, RFC 8017, RFC
 //! 5480), and of ECDSA signatures.
 //!
-//! PKCS#11 returns only their raw components, such as the modulus and exponent. This is not a
-//! general DER library.
+//! PKCS#11 returns only their raw components, such as the modulus and exponent.
+
+use der::asn1::{AnyRef, BitStringRef, UintRef};
+use der::{Decode, Encode, Tag, Tagged};
 
 use crate::error::HsmError;
 
-/// The fixed DER prefix of a P-256 public key: `SEQUENCE { SEQUENCE { id-ecPublicKey, secp256r1 },
-/// BIT STRING }`, up to the point.
-const P256_HEAD: [u8; 26] = [
-    0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a,
-    0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
-];
-/// The DER-encoded RSA algorithm identifier: `SEQUENCE { rsaEncryption, NULL }`.
-const RSA_ALGORITHM: [u8; 15] =
-    [0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01, 0x05, 0x00];
+/// The encoded OID `id-ecPublicKey`.
+const EC_PUBLIC_KEY: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01";
+/// The encoded OID `secp256r1`.
+const P256: &[u8] = b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
+/// The encoded OID `rsaEncryption`, followed by its parameter `NULL`.
+const RSA_ALGORITHM: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
 
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
-const OCTET_STRING: u8 = 0x04;
-const SEQUENCE: u8 = 0x30;
+const FITS: &str = "keys and signatures are far below DER's limit of 4 GiB";
 
 /// Checks that every type of token can wrap a KEK to this `SubjectPublicKeyInfo`.
 pub fn check_recipient(spki: &[u8]) -> Result<(), HsmError> {
@@ -29,95 +25,60 @@ pub fn check_recipient(spki: &[u8]) -> Result<(), HsmError> {
 /// Encodes a P-256 public key as a `SubjectPublicKeyInfo`. `point` is the uncompressed point,
 /// either bare or inside a DER OCTET STRING as in `CKA_EC_POINT`.
 pub(crate) fn p256(point: &[u8]) -> Option<Vec<u8>> {
-    let point = match point {
-        [0x04, 0x41, point @ ..] if point.len() == 65 => point,
-        point => point,
-    };
-    (point.len() == 65 && point[0] == 4).then(|| [&P256_HEAD[..], point].concat())
+    let bare = bare_point(point);
+    (bare.len() == 65 && bare[0] == 4).then(|| elliptic_curve(P256, bare))
 }
 
 /// Encodes `CKA_EC_PARAMS` and `CKA_EC_POINT` as a `SubjectPublicKeyInfo`, without checking them.
 pub(crate) fn elliptic_curve(parameters: &[u8], point: &[u8]) -> Vec<u8> {
-    const EC_PUBLIC_KEY: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01";
+    public_key_info(&[EC_PUBLIC_KEY, parameters].concat(), bare_point(point)).expect(FITS)
+}
+
+fn bare_point(point: &[u8]) -> &[u8] {
     // A bare point starts with the tag of an OCTET STRING too, so only its length identifies it.
     let is_bare = [65, 97, 133].contains(&point.len());
-    let point = take(point, OCTET_STRING).filter(|_| !is_bare).map_or(point, |(inner, _)| inner);
-    let algorithm = element(SEQUENCE, &[EC_PUBLIC_KEY, parameters].concat());
-    element(SEQUENCE, &[algorithm, element(BIT_STRING, &[&[0], point].concat())].concat())
+    match AnyRef::from_der_partial(point) {
+        Ok((octets, _)) if !is_bare && octets.tag() == Tag::OctetString => octets.value(),
+        _ => point,
+    }
 }
 
 pub(crate) fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
-    let key = element(SEQUENCE, &[integer(modulus), integer(exponent)].concat());
-    let bits = element(BIT_STRING, &[&[0][..], &key].concat());
-    element(SEQUENCE, &[&RSA_ALGORITHM[..], &bits].concat())
+    integer_pair(modulus, exponent)
+        .and_then(|key| public_key_info(RSA_ALGORITHM, &key))
+        .expect(FITS)
 }
 
 /// Extracts the modulus and exponent, without leading zeros, from an RSA `SubjectPublicKeyInfo`.
 pub(crate) fn rsa_parts(spki: &[u8]) -> Result<(Vec<u8>, Vec<u8>), HsmError> {
     let parse = || {
-        let (whole, rest) = take(spki, SEQUENCE)?;
-        let bits = whole.strip_prefix(&RSA_ALGORITHM[..])?;
-        let (bits, after) = take(bits, BIT_STRING)?;
-        let (key, end) = take(bits.strip_prefix(&[0])?, SEQUENCE)?;
-        let (modulus, exponent) = take(key, INTEGER)?;
-        let (exponent, last) = take(exponent, INTEGER)?;
-        let strip = |bytes: &[u8]| bytes.iter().copied().skip_while(|byte| *byte == 0).collect();
-        let parts: (Vec<u8>, Vec<u8>) = (strip(modulus), strip(exponent));
-        let whole = rest.is_empty() && after.is_empty() && end.is_empty() && last.is_empty();
-        // Re-encoding the key must reproduce the input, so that each key has exactly one accepted
-        // encoding.
-        (whole && rsa(&parts.0, &parts.1) == spki).then_some(parts)
+        let [_, key] = Vec::<AnyRef<'_>>::from_der(spki).ok()?[..] else { return None };
+        let key = key.decode_as::<BitStringRef<'_>>().ok()?.as_bytes()?;
+        let [modulus, exponent] = Vec::<UintRef<'_>>::from_der(key).ok()?[..] else { return None };
+        Some((modulus.as_bytes().to_vec(), exponent.as_bytes().to_vec()))
     };
-    let parts = parse().ok_or(HsmError::BadRecipient)?;
-    let is_valid = (384..=1024).contains(&parts.0.len()) && parts.1 == [1, 0, 1];
-    if is_valid { Ok(parts) } else { Err(HsmError::BadRecipient) }
+    let (modulus, exponent) = parse().ok_or(HsmError::BadRecipient)?;
+    // Re-encoding checks the algorithm, and that each key has exactly one accepted encoding.
+    let is_valid = (384..=1024).contains(&modulus.len())
+        && exponent == [1, 0, 1]
+        && rsa(&modulus, &exponent) == spki;
+    if is_valid { Ok((modulus, exponent)) } else { Err(HsmError::BadRecipient) }
 }
 
 /// Converts a raw PKCS#11 ECDSA signature (`r || s`) to a DER `SEQUENCE { r, s }`.
 pub(crate) fn ecdsa_signature(raw: &[u8]) -> Vec<u8> {
     let (r, s) = raw.split_at(raw.len() / 2);
-    element(SEQUENCE, &[integer(r), integer(s)].concat())
+    integer_pair(r, s).expect(FITS)
 }
 
-fn integer(magnitude: &[u8]) -> Vec<u8> {
-    let start = magnitude.iter().take_while(|byte| **byte == 0).count();
-    let mut bytes = magnitude[start..].to_vec();
-    if bytes.first().is_none_or(|first| *first >= 0x80) {
-        bytes.insert(0, 0);
-    }
-    element(INTEGER, &bytes)
+fn integer_pair(first: &[u8], second: &[u8]) -> der::Result<Vec<u8>> {
+    [UintRef::new(first)?, UintRef::new(second)?].to_der()
 }
 
-fn element(tag: u8, content: &[u8]) -> Vec<u8> {
-    let length = content.len().to_be_bytes();
-    let start = length.iter().take_while(|byte| **byte == 0).count();
-    let length = &length[start..];
-    let mut bytes = vec![tag];
-    if let [short] = length
-        && *short < 0x80
-    {
-        bytes.push(*short);
-    } else {
-        bytes.push(0x80 | u8::try_from(length.len()).expect("a length has at most eight bytes"));
-        bytes.extend_from_slice(length);
-    }
-    bytes.extend_from_slice(content);
-    bytes
-}
-
-/// Parses the first DER element, which must have this tag. Returns its content and the bytes after
-/// it.
-fn take(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    let (&first, rest) = bytes.split_first()?;
-    let (&length, rest) = rest.split_first()?;
-    let (length, rest) = match length {
-        ..=0x7f => (usize::from(length), rest),
-        0x81 => (usize::from(*rest.first()?), &rest[1..]),
-        0x82 => (usize::from(u16::from_be_bytes(rest.get(..2)?.try_into().ok()?)), &rest[2..]),
-        _ => return None,
-    };
-    (first == tag).then_some(())?;
-    rest.split_at_checked(length)
+/// `algorithm` is the content of the `AlgorithmIdentifier`.
+fn public_key_info(algorithm: &[u8], key: &[u8]) -> der::Result<Vec<u8>> {
+    let key = BitStringRef::from_bytes(key)?.to_der()?;
+    [AnyRef::new(Tag::Sequence, algorithm)?, AnyRef::from_der(&key)?].to_der()
 }
 
 #[cfg(test)]
@@ -143,7 +104,7 @@ mod tests {
         assert_eq!(p256(&octets).unwrap(), der.as_ref());
         assert_eq!(p256(&octets[..40]), None);
         for point in [&octets[..], key.public_key().as_ref()] {
-            assert_eq!(elliptic_curve(&P256_HEAD[13..23], point), der.as_ref());
+            assert_eq!(elliptic_curve(P256, point), der.as_ref());
         }
     }
 
@@ -155,6 +116,9 @@ mod tests {
         assert!(rsa_parts(&good[..good.len() - 1]).is_err());
         assert!(rsa_parts(&rsa(&[0xff; 256], &[1, 0, 1])).is_err(), "2048 bits");
         assert!(rsa_parts(&rsa(&[0xff; 384], &[3])).is_err(), "exponent 3");
+        let other_algorithm =
+            public_key_info(P256, &integer_pair(&[0xff; 384], &[1, 0, 1]).unwrap());
+        assert!(rsa_parts(&other_algorithm.unwrap()).is_err());
         assert!(rsa_parts(b"").is_err());
     }
 

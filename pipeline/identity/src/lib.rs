@@ -8,7 +8,6 @@
 
 mod certificate;
 mod claims;
-mod der;
 mod discovery;
 mod error;
 mod json;

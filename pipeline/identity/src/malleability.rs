@@ -3,9 +3,9 @@
 //! If (r, s) verifies, so does (r, n - s), and issuers produce both forms. A deny list of
 //! credential digests must therefore be checked for both.
 
+use der::asn1::{AnyRef, BitStringRef, UintRef};
+use der::{Decode, Encode};
 use model_types::issuer::JwtAlgorithm;
-
-use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
 
 // The group orders of the NIST curves.
 const P256: &[u8] = &[
@@ -30,24 +30,23 @@ const ECDSA_WITH_SHA2: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04,
 
 /// Returns the certificate with its signature (r, s) replaced by (r, n - s), or `None` if it is not
 /// signed with ECDSA.
-pub fn malleated_certificate(der: &[u8]) -> Option<Vec<u8>> {
-    let whole = der::read_last(SEQUENCE, der)?;
-    let (_signed, rest) = der::read(SEQUENCE, whole)?;
-    let (algorithm, rest) = der::read(SEQUENCE, rest)?;
-    if !algorithm.starts_with(ECDSA_WITH_SHA2) {
+pub fn malleated_certificate(certificate: &[u8]) -> Option<Vec<u8>> {
+    let [signed, algorithm, signature] = Vec::<AnyRef<'_>>::from_der(certificate).ok()?[..] else {
+        return None;
+    };
+    if !algorithm.value().starts_with(ECDSA_WITH_SHA2) {
         return None;
     }
-    let pair = der::read_last(SEQUENCE, der::read_last(BIT_STRING, rest)?.strip_prefix(&[0])?)?;
-    let (r, s) = der::read(INTEGER, pair)?;
+    let pair = signature.decode_as::<BitStringRef<'_>>().ok()?.as_bytes()?;
+    let [r, s] = Vec::<UintRef<'_>>::from_der(pair).ok()?[..] else { return None };
     // A certificate does not name its issuer's curve, so infer it from the length of r. This is
     // wrong with probability 2^-128.
-    let order = [P256, P384, P521].into_iter().find(|it| der::magnitude(r).len() <= it.len())?;
-    let other = negated(order, der::read_last(INTEGER, s)?)?;
+    let order = [P256, P384, P521].into_iter().find(|order| r.as_bytes().len() <= order.len())?;
+    let other = negated(order, s.as_bytes())?;
 
-    let pair =
-        der::write(SEQUENCE, &[der::write(INTEGER, r)?, der::write_integer(&other)?].concat())?;
-    let signature = der::write(BIT_STRING, &[&[0], &pair[..]].concat())?;
-    der::write(SEQUENCE, &[&whole[..whole.len() - rest.len()], &signature].concat())
+    let pair = [r, UintRef::new(&other).ok()?].to_der().ok()?;
+    let signature = BitStringRef::from_bytes(&pair).ok()?.to_der().ok()?;
+    [signed, algorithm, AnyRef::from_der(&signature).ok()?].to_der().ok()
 }
 
 /// Converts a JWS signature (r, s) to (r, n - s). Both values have the length of the group order
@@ -64,7 +63,7 @@ pub(crate) fn malleated_jws_signature(
 
 /// Returns `order - s`, padded to the length of `order`, or `None` unless `0 < s < order`.
 fn negated(order: &[u8], s: &[u8]) -> Option<Vec<u8>> {
-    let s = der::magnitude(s);
+    let s = &s[s.iter().take_while(|byte| **byte == 0).count()..];
     if s.is_empty() || (s.len(), s) >= (order.len(), order) {
         return None;
     }

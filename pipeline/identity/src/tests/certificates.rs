@@ -1,3 +1,5 @@
+use der::asn1::AnyRef;
+use der::{Decode, Encode, Length};
 use model_types::Time;
 use model_types::issuer::{CertificateRules, GroupPatterns, SubjectSource};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
@@ -8,7 +10,6 @@ use rcgen::{
     date_time_ymd,
 };
 
-use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
 use crate::{
     CredentialError, Identity, IssuerConfigError, check_root, malleated_certificate, verify_chain,
 };
@@ -330,17 +331,25 @@ fn malleated_certificate_verifies_and_round_trips() {
 /// Encodes an ASN.1 element from its tag and content.
 type Encoding = fn(u8, &[u8]) -> Vec<u8>;
 
+fn element(tag: u8, content: &[u8]) -> Vec<u8> {
+    [&[tag], &Length::try_from(content.len()).unwrap().to_der().unwrap()[..], content].concat()
+}
+
+fn contents(sequence: &[u8]) -> Vec<&[u8]> {
+    Vec::from_der(sequence).unwrap().into_iter().map(AnyRef::value).collect()
+}
+
 /// Re-encodes a certificate's outer structure and signature. The element at index `number` uses the
 /// non-DER encoding `odd`.
 fn rewritten(leaf: &[u8], number: usize, odd: Encoding) -> Vec<u8> {
+    const INTEGER: u8 = 0x02;
+    const BIT_STRING: u8 = 0x03;
+    const SEQUENCE: u8 = 0x30;
     let write = |at: usize, tag, content: &[u8]| {
-        if at == number { odd(tag, content) } else { der::write(tag, content).unwrap() }
+        if at == number { odd(tag, content) } else { element(tag, content) }
     };
-    let (signed, rest) = der::read(SEQUENCE, der::read_last(SEQUENCE, leaf).unwrap()).unwrap();
-    let (algorithm, rest) = der::read(SEQUENCE, rest).unwrap();
-    let pair = der::read_last(SEQUENCE, &der::read_last(BIT_STRING, rest).unwrap()[1..]).unwrap();
-    let (r, rest) = der::read(INTEGER, pair).unwrap();
-    let s = der::read_last(INTEGER, rest).unwrap();
+    let [signed, algorithm, bits] = contents(leaf)[..] else { panic!("not a certificate") };
+    let [r, s] = contents(&bits[1..])[..] else { panic!("not an ECDSA signature") };
     let pair = write(0, SEQUENCE, &[write(1, INTEGER, r), write(2, INTEGER, s)].concat());
     let signature = write(3, BIT_STRING, &[vec![0], pair].concat());
     write(
@@ -357,10 +366,10 @@ fn no_other_encoding_of_a_certificate_verifies() {
     let encodings: [Encoding; 6] = [
         |tag, it| [&[tag, 0x83, 0], &it.len().to_be_bytes()[size_of::<usize>() - 2..], it].concat(),
         |tag, it| [&[tag, 0x80], it, &[0, 0]].concat(),
-        |tag, it| [der::write(tag, it).unwrap(), vec![5, 0]].concat(),
-        |tag, it| der::write(tag, &[it, &[5, 0]].concat()).unwrap(),
-        |tag, it| der::write(tag, &[&[0], it].concat()).unwrap(),
-        |tag, it| der::write(tag ^ 0x20, it).unwrap(),
+        |tag, it| [element(tag, it), vec![5, 0]].concat(),
+        |tag, it| element(tag, &[it, &[5, 0]].concat()),
+        |tag, it| element(tag, &[&[0], it].concat()),
+        |tag, it| element(tag ^ 0x20, it),
     ];
     assert_eq!(rewritten(&leaf, 7, encodings[0]), leaf);
     for (row, odd) in encodings.into_iter().enumerate() {

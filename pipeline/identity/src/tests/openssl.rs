@@ -2,13 +2,15 @@
 
 use std::process::Command;
 
+use der::asn1::{Any, AnyRef};
+use der::{Decode, Encode};
 use model_types::Time;
 use model_types::issuer::{CertificateRules, SubjectSource};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 
 use crate::name_constraints::MaskedCertificate;
-use crate::{CredentialError, der, verify_chain};
+use crate::{CredentialError, verify_chain};
 
 const ISSUE: &str = r#"
     issue() {
@@ -106,9 +108,9 @@ fn unsupported_features_are_named() {
 
     // Build an X.509 v1 certificate by removing the version field, because OpenSSL 3.2 and later no
     // longer issue them by default.
-    let (signed, rest) =
-        der::read(der::SEQUENCE, der::read_last(der::SEQUENCE, &chain[0]).unwrap()).unwrap();
-    let signed = der::write(der::SEQUENCE, der::read(0xa0, signed).unwrap().1).unwrap();
-    chain[0] = der::write(der::SEQUENCE, &[&signed, rest].concat()).unwrap();
+    let mut parts = Vec::<Any>::from_der(&chain[0]).unwrap();
+    let fields: Vec<AnyRef<'_>> = parts[0].decode_as().unwrap();
+    parts[0] = Any::encode_from(&fields[1..].to_vec()).unwrap();
+    chain[0] = parts.to_der().unwrap();
     assert_eq!(rejection(&chain), Some(CredentialError::Version1));
 }

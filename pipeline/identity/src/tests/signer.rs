@@ -8,11 +8,13 @@ use aws_lc_rs::rsa::KeySize;
 use aws_lc_rs::signature::{self as aws, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use der::Decode;
+use der::asn1::UintRef;
 use model_types::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
 use model_types::{Span, Time};
 use serde_json::{Value, json};
 
-use crate::{CredentialError, Identity, Jwt, der, read_key};
+use crate::{CredentialError, Identity, Jwt, read_key};
 
 pub(super) const SECONDS: u64 = 1_800_000_000;
 pub(super) const NOW: Time = Time(SECONDS * 1000);
@@ -51,8 +53,8 @@ impl Signer {
     pub(super) fn jwk(&self) -> Value {
         let public = match &self.pair {
             Pair::Rsa(_) => {
-                let numbers = der::read_last(der::SEQUENCE, RSA.public_key().as_ref()).unwrap();
-                let modulus = der::magnitude(der::read(der::INTEGER, numbers).unwrap().0);
+                let numbers = Vec::<UintRef<'_>>::from_der(RSA.public_key().as_ref()).unwrap();
+                let modulus = numbers[0].as_bytes();
                 json!({"kty": "RSA", "n": encode(modulus), "e": "AQAB"})
             }
             Pair::Ec(pair, curve) => {
