@@ -109,8 +109,6 @@ pub enum ScenarioError {
     Unknown,
     #[error("{}", .0.kind)]
     Read(#[from] files::FileReadError),
-    #[error("a scenario file must be text in UTF-8 or UTF-16")]
-    NotText,
     #[error(transparent)]
     Syntax(#[from] toml::de::Error),
     #[error("{field} must be from {} to {}, but is {value}", .range.start(), .range.end())]
@@ -136,10 +134,7 @@ impl Scenario {
     pub fn load(name: &str) -> Result<Self, ScenarioError> {
         match builtin::find(name) {
             Some(text) => Self::parse(text),
-            None if Path::new(name).exists() => {
-                let bytes = files::read(Path::new(name))?;
-                Self::parse(&files::decode_text(&bytes).ok_or(ScenarioError::NotText)?)
-            }
+            None if Path::new(name).exists() => Self::parse(&files::read_text(Path::new(name))?),
             None => Err(ScenarioError::Unknown),
         }
     }

@@ -142,7 +142,6 @@ impl GrantFile {
 
 /// Splits the text into `(line number, name, value)` entries, skipping blank lines and comments.
 fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, AdmissionFileError> {
-    let text = text.trim_start_matches('\u{feff}');
     (1..)
         .zip(text.lines().map(str::trim))
         .filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
@@ -184,7 +183,7 @@ mod tests {
             names: ["kms.example".into()].into(),
             names_signatures: vec![([1; 32], vec![9; 64])],
         };
-        let edited = |text: String| format!("\u{feff}{}\r\n\r\n", text.replace('\n', "\r\n"));
+        let edited = |text: String| format!("{}\r\n\r\n", text.replace('\n', "\r\n"));
         for text in [operators.to_text(), edited(operators.to_text())] {
             assert_eq!(OperatorsFile::parse(&text).as_ref(), Ok(&operators));
         }

@@ -34,8 +34,7 @@ pub struct SharedSecret(SecretBytes);
 impl SharedSecret {
     /// Parses the contents of a secret file, ignoring surrounding whitespace.
     pub fn parse(text: &str) -> Result<Self, SecretTooShort> {
-        // Strip the byte-order mark that some editors add.
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = text.trim();
         if text.len() < LENGTH_MIN {
             return Err(SecretTooShort(text.len()));
         }
@@ -103,7 +102,7 @@ mod tests {
 
     #[test]
     fn derived_keys_depend_on_secret_purpose_and_lineage() {
-        let secret = SharedSecret::parse(&format!("\u{feff}  {TEXT}\r\n")).unwrap();
+        let secret = SharedSecret::parse(&format!("  {TEXT}\r\n")).unwrap();
         let same = SharedSecret::parse(TEXT).unwrap();
         let other = SharedSecret::parse(&TEXT.replace('a', "b")).unwrap();
         let ours = [1; 16];

@@ -32,7 +32,7 @@ pub(crate) fn der(bytes: &[u8]) -> bool {
 /// Parses the input as a PEM file, in any supported text encoding.
 pub(crate) fn pem(bytes: &[u8]) -> bool {
     let is_known = files::pem::certificates(bytes).is_ok() | files::pem::private_key(bytes).is_ok();
-    let Ok(text) = files::text(bytes.to_vec().into()) else { return is_known };
+    let Ok(text) = files::decode_text(bytes) else { return is_known };
     is_known
         | files::pem::public_key(&text).is_ok()
         | spki_from_pem(&text).is_some()

@@ -2,19 +2,16 @@
 //! the file: byte-order marks, CRLF, UTF-16 and blank lines.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use super::{History, Nanos, Operation};
 
-/// Without a limit, a large file that is not a history could exhaust memory.
-const LINE_BYTES_MAX: u64 = 1 << 20;
-
 /// Why a history file could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    #[error("cannot read {}: {cause}", path.display())]
-    Read { path: PathBuf, cause: io::Error },
+    #[error("cannot read {0}")]
+    Read(#[from] files::FileReadError),
     #[error("{}, line {line}: {cause}", path.display())]
     Line { path: PathBuf, line: usize, cause: LineError },
 }
@@ -22,8 +19,6 @@ pub enum HistoryError {
 /// Why a line is not a valid operation.
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
-    #[error("the file must be uncompressed UTF-8 or UTF-16 text")]
-    NotText,
     #[error("each line must be one complete JSON object, as in the history.jsonl of a run")]
     NotJsonLines,
     #[error("{message} (column {column})")]
@@ -51,18 +46,9 @@ impl History {
 
     /// Reads a history written by [`History::save`], which may have been edited since.
     pub fn load(path: &Path) -> Result<Self, HistoryError> {
-        let read_error = |cause| HistoryError::Read { path: path.to_owned(), cause };
-        let mut file = BufReader::new(File::open(path).map_err(read_error)?);
-        let encoding = Encoding::detect(file.fill_buf().map_err(read_error)?);
         let mut operations = Vec::new();
-        for line in 1.. {
-            let bytes = encoding.read_line(&mut file).map_err(read_error)?;
-            if bytes.is_empty() {
-                break;
-            }
+        for (line, text) in (1..).zip(files::read_long_text(path)?.lines().map(str::trim_end)) {
             let line_error = |cause| HistoryError::Line { path: path.to_owned(), line, cause };
-            let text = encoding.decode(bytes).ok_or_else(|| line_error(LineError::NotText))?;
-            let text = text.trim_start_matches('\u{feff}').trim_end();
             if !text.is_empty() {
                 operations.push(parse(text).map_err(line_error)?);
             }
@@ -100,51 +86,11 @@ fn explain(line: &str, error: &serde_json::Error) -> LineError {
     LineError::Json { message, column }
 }
 
-#[derive(Clone, Copy)]
-enum Encoding {
-    Utf8,
-    /// Holds the function that reads a code unit in the file's byte order.
-    Utf16(fn([u8; 2]) -> u16),
-}
-
-impl Encoding {
-    /// Recognizes UTF-16 by its byte-order mark, or by the zero byte of an ASCII character.
-    fn detect(start: &[u8]) -> Self {
-        match start {
-            [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Self::Utf16(u16::from_le_bytes),
-            [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Self::Utf16(u16::from_be_bytes),
-            _ => Self::Utf8,
-        }
-    }
-
-    /// Reads up to and including the next line feed. Returns no bytes at the end of the file.
-    fn read_line(self, file: impl BufRead) -> io::Result<Vec<u8>> {
-        let mut file = file.take(LINE_BYTES_MAX);
-        let mut line = Vec::new();
-        while file.read_until(b'\n', &mut line)? > 0 {
-            let Self::Utf16(unit) = self else { break };
-            // The byte is only half of a code unit, which may be another character.
-            file.by_ref().take(line.len() as u64 % 2).read_to_end(&mut line)?;
-            if line.last_chunk().copied().map(unit) == Some(u16::from(b'\n')) {
-                break;
-            }
-        }
-        Ok(line)
-    }
-
-    fn decode(self, bytes: Vec<u8>) -> Option<String> {
-        let Self::Utf16(unit) = self else { return String::from_utf8(bytes).ok() };
-        let (units, []) = bytes.as_chunks() else { return None };
-        char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::{Action, ObservedResponse, Outcome, Phase};
 
-    /// In UTF-16, one byte of the key's name equals a line feed.
     const LINE: &str = r#"{"client":1,"node":2,"key":"Ċ","action":{"decrypt":3},"called":5,"returned":7,"outcome":"unknown"}"#;
 
     fn load(bytes: &[u8]) -> Result<History, HistoryError> {
@@ -183,13 +129,10 @@ mod tests {
     fn encodings_and_blank_lines_do_not_change_the_history() {
         let expected = History(vec![parse(LINE).unwrap(); 2]);
         assert_eq!(expected.0[0].attempts, 1);
-        for text in [format!("{LINE}\n{LINE}"), format!("\u{feff}{LINE} \r\n\r\n\t{LINE}\r\n\n")] {
-            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
-            for bytes in
-                [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
-            {
-                assert_eq!(load(&bytes).unwrap(), expected, "{bytes:?}");
-            }
+        let edited = format!("\u{feff}{LINE} \r\n\r\n\t{LINE}\r\n\n");
+        let utf16 = edited.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [format!("{LINE}\n{LINE}").into_bytes(), edited.into_bytes(), utf16] {
+            assert_eq!(load(&bytes).unwrap(), expected, "{bytes:?}");
         }
     }
 
@@ -208,6 +151,6 @@ mod tests {
             let error = load(text.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(&format!(", line 3: {cause}")), "{error}");
         }
-        assert!(load(b"\x1f\x8b\x08").unwrap_err().to_string().contains("uncompressed"));
+        assert!(load(b"\x1f\x8b\x08").unwrap_err().to_string().contains("must be text"));
     }
 }

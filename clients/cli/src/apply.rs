@@ -215,7 +215,7 @@ impl ExportConfig {
 
 /// Whether `bytes` are a valid configuration file. Files that it refers to count as empty. It is a fuzz target.
 pub fn is_valid_configuration(bytes: &[u8]) -> bool {
-    let Some(text) = files::decode_text(bytes) else { return false };
+    let Ok(text) = files::decode_text(bytes) else { return false };
     let parsed =
         configuration::parse_file(Path::new("input"), &text, &mut |_| Ok(String::new().into()));
     Configuration::merge([parsed]).is_ok()

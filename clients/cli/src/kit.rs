@@ -331,7 +331,7 @@ fn public_key(file: &Path) -> Result<Vec<u8>, CliError> {
     if bytes.first() == Some(&0x30) && std::str::from_utf8(&bytes).is_err() {
         return Ok(bytes.to_vec());
     }
-    let text = files::text(bytes).map_err(|reason| CliError::in_file(file, reason))?;
+    let text = files::decode_text(&bytes).map_err(|reason| CliError::in_file(file, reason))?;
     let base64 = files::pem::public_key(&text).map_err(|reason| CliError::in_file(file, reason))?;
     Ok(Bytes64::parse(&base64).map_err(|error| CliError::in_file(file, error))?.0)
 }

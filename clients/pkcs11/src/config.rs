@@ -228,8 +228,8 @@ pub(crate) fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
 
 /// Reads a token, a JWT or a machine's secret.
 pub(crate) fn read_secret(path: &Path) -> Result<Zeroizing<String>> {
-    let secret =
-        files::text(read_private(path)?).and_then(|text| Ok(files::word(&text)?.to_owned().into()));
+    let secret = files::decode_text(&read_private(path)?)
+        .and_then(|text| Ok(files::word(&text)?.to_owned().into()));
     secret.map_err(|reason| invalid(reason.with_path(path)))
 }
 

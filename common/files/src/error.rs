@@ -21,8 +21,10 @@ pub enum FileErrorKind {
     Empty,
     #[error("it is UTF-16 text: convert it with `iconv -f UTF-16 -t UTF-8 FILE`")]
     Utf16,
-    #[error("it is not UTF-8 text")]
-    NotText,
+    #[error(
+        "it must be text in UTF-8, or in UTF-16 with a byte-order mark, but line {line} is not"
+    )]
+    NotText { line: usize },
     #[error("it has {0} words, and one is expected")]
     TooManyWords(usize),
     #[error("it has several different {0}: put each in a file of its own")]

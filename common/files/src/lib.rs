@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 pub use error::{FileErrorKind, FileReadError};
 pub use foreign::ForeignFormat;
 pub use lines::{entries, single, word};
-pub use text::{decode_text, text};
+pub use text::{decode_text, require_utf8};
 
 /// The largest file that is read. Without a limit, a wrong path such as `/dev/zero` would exhaust
 /// memory.
@@ -46,14 +46,14 @@ fn read_up_to(path: &Path, max: u64) -> Result<Zeroizing<Vec<u8>>, FileReadError
     read_all().map_err(|cause| cause.with_path(path))
 }
 
-/// Reads a file and decodes it as UTF-8 with [`text`].
+/// Reads a file and decodes it with [`decode_text`].
 pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
-    text(read(path)?).map_err(|cause| cause.with_path(path))
+    decode_text(&read(path)?).map_err(|cause| cause.with_path(path))
 }
 
 /// Like [`read_text`], for a list that grows with a cluster's state. It may have 1 GiB.
 pub fn read_long_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
-    text(read_up_to(path, 64 * BYTES_MAX)?).map_err(|cause| cause.with_path(path))
+    decode_text(&read_up_to(path, 64 * BYTES_MAX)?).map_err(|cause| cause.with_path(path))
 }
 
 fn read_limited(source: impl Read, max: u64) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {

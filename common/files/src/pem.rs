@@ -15,7 +15,7 @@ use der::{Decode, Header, Tag, Tagged};
 use zeroize::Zeroizing;
 
 use crate::foreign::{ForeignFormat, enter_sequence};
-use crate::text::{decode_text, is_utf16};
+use crate::text::decode_text;
 use crate::{FileErrorKind, single};
 
 const LINE_LENGTH: usize = 64;
@@ -184,15 +184,11 @@ impl Section<'_> {
     }
 }
 
-/// Decodes a PEM file as text. Invalid UTF-8 is tolerated, because comments between sections may
-/// use any encoding.
+/// Decodes a PEM file as text. The error for a known binary format says how to convert it.
 fn decode_pem_text(
     bytes: &[u8],
     from_der: &'static str,
 ) -> Result<Zeroizing<String>, FileErrorKind> {
-    if is_utf16(bytes) {
-        return decode_text(bytes).ok_or(FileErrorKind::Utf16);
-    }
     // Reject known unsupported formats early, unless the file is PEM. In a PEM file, a usable
     // section may follow an unsupported one.
     if let Some(format) = ForeignFormat::detect(bytes).filter(|_| !bytes.starts_with(b"-----")) {
@@ -207,7 +203,7 @@ fn decode_pem_text(
     if der_sequence(bytes).is_some() {
         return Err(FileErrorKind::Binary(from_der));
     }
-    Ok(Zeroizing::new(String::from_utf8_lossy(bytes).into_owned()))
+    decode_text(bytes)
 }
 
 /// Whether the bytes start like a DER-encoded X.509 version 3 certificate.
@@ -222,7 +218,8 @@ fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
     let (header, content) = Header::from_der_partial(bytes).ok()?;
     let length = usize::try_from(header.length()).ok()?;
     // The sequence tag 0x30 is also the ASCII digit `0`, so rule out plain text.
-    (header.tag() == Tag::Sequence && content.len() <= length && !bytes.is_ascii()).then_some(content)
+    (header.tag() == Tag::Sequence && content.len() <= length && !bytes.is_ascii())
+        .then_some(content)
 }
 
 fn sections(text: &str) -> Result<Vec<Section<'_>>, FileErrorKind> {
@@ -345,8 +342,6 @@ mod tests {
         let utf16: Vec<_> =
             format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(private_key(&utf16).unwrap().as_str(), KEY);
-        let latin = [b"# T\xfcrk\n", KEY.as_bytes()].concat();
-        assert_eq!(private_key(&latin).unwrap().as_str(), KEY);
     }
 
     #[test]
@@ -374,7 +369,7 @@ mod tests {
                     .to_vec(),
                 "openssl pkcs12",
             ),
-            (b"\xff\xfe-\0-".to_vec(), "iconv -f UTF-16"),
+            ([KEY.as_bytes(), b"# T\xfcrk\n"].concat(), "line 4 is not"),
         ] {
             let error = private_key(&bytes).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

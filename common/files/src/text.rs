@@ -1,98 +1,79 @@
 //! Decodes file contents as text.
 
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
 use zeroize::Zeroizing;
 
 use crate::FileErrorKind;
 
-const BYTE_ORDER_MARK: &str = "\u{feff}";
-
-/// Decodes UTF-8 and strips leading byte-order marks. Line endings are unchanged.
-pub fn text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, FileErrorKind> {
-    if is_utf16(&bytes) {
-        return Err(FileErrorKind::Utf16);
+/// Decodes UTF-8, or UTF-16 if a byte-order mark says so, and removes the mark. Line endings are
+/// unchanged. Fails for invalid bytes, and for a NUL, which shows a binary file or unmarked UTF-16.
+pub fn decode_text(bytes: &[u8]) -> Result<Zeroizing<String>, FileErrorKind> {
+    let mut decoder = encoding(bytes).new_decoder_without_bom_handling();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    // The decoder only fills this capacity. Reallocation would leave copies of a secret in memory.
+    let mut text =
+        Zeroizing::new(String::with_capacity(capacity.expect("the bytes fit in memory")));
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
+    let valid = text.split('\0').next().unwrap_or_default();
+    if result != DecoderResult::InputEmpty || valid.len() < text.len() {
+        return Err(FileErrorKind::NotText { line: valid.split('\n').count() });
     }
-    let marks = bytes.len() - strip_byte_order_marks(&bytes).len();
-    bytes.drain(..marks);
-    // The bytes move into the string, so that no copy of a secret is left.
-    match String::from_utf8(std::mem::take(&mut *bytes)) {
-        Ok(text) if !text.contains('\0') => Ok(Zeroizing::new(text)),
-        Ok(binary) => {
-            drop(Zeroizing::new(binary));
-            Err(FileErrorKind::NotText)
-        }
-        Err(error) => {
-            drop(Zeroizing::new(error.into_bytes()));
-            Err(FileErrorKind::NotText)
-        }
-    }
+    // A program that treats the mark as text adds another one when it saves the file.
+    let mark_bytes = text.len() - text.trim_start_matches('\u{feff}').len();
+    text.drain(..mark_bytes);
+    Ok(text)
 }
 
-/// Like [`text`], but also decodes UTF-16, which Windows PowerShell writes. `None` if the bytes are not text.
-pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
-    if !is_utf16(bytes) {
-        return text(bytes.to_vec().into()).ok();
-    }
-    let (units, []) = bytes.as_chunks() else { return None };
-    let is_big_endian = matches!(bytes, [0xfe, 0xff, ..] | [0, ..]);
-    let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
-    // Preallocate the full size, because reallocation leaves copies of secrets in memory.
-    let mut decoded = Zeroizing::new(String::with_capacity(3 * units.len()));
-    for character in char::decode_utf16(units.iter().copied().map(unit)) {
-        decoded.push(character.ok()?);
-    }
-    text(std::mem::take(&mut *decoded).into_bytes().into()).ok()
+/// Fails if a file begins with the byte-order mark of UTF-16. This is for files of unlimited size,
+/// which are processed one line at a time.
+pub fn require_utf8(beginning: &[u8]) -> Result<(), FileErrorKind> {
+    if encoding(beginning) == UTF_8 { Ok(()) } else { Err(FileErrorKind::Utf16) }
 }
 
-fn strip_byte_order_marks(mut bytes: &[u8]) -> &[u8] {
-    while let Some(rest) = bytes.strip_prefix(BYTE_ORDER_MARK.as_bytes()) {
-        bytes = rest;
-    }
-    bytes
-}
-
-/// Detects UTF-16 by its byte-order mark, or by the zero in every second byte of ASCII text.
-pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
-    let marked = bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]);
-    let zeros = |first: usize| {
-        let mut every_other = bytes.iter().skip(first).step_by(2).take(16);
-        bytes.len() >= 4 && every_other.all(|byte| *byte == 0)
-    };
-    marked || zeros(0) != zeros(1)
+fn encoding(bytes: &[u8]) -> &'static Encoding {
+    Encoding::for_bom(bytes).map_or(UTF_8, |(encoding, _)| encoding)
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
-    fn read(bytes: &[u8]) -> Result<String, String> {
-        let text = text(Zeroizing::new(bytes.to_vec()));
-        text.map(|text| text.to_string()).map_err(|cause| cause.to_string())
+    /// The text in UTF-8, UTF-16LE and UTF-16BE.
+    fn encoded(text: &str) -> [Vec<u8>; 3] {
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+        [text.into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+    }
+
+    proptest! {
+        #[test]
+        fn marked_text_is_decoded_in_every_encoding(text in "[^\0\u{feff}]*", marks in 1..3_usize) {
+            prop_assert_eq!(&*decode_text(text.as_bytes()).unwrap(), &text);
+            let files = encoded(&("\u{feff}".repeat(marks) + &text));
+            for bytes in &files {
+                prop_assert_eq!(&*decode_text(bytes).unwrap(), &text);
+            }
+            prop_assert_eq!(files.map(|bytes| require_utf8(&bytes).is_ok()), [true, false, false]);
+        }
     }
 
     #[test]
-    fn strips_bom_and_reports_other_encodings() {
-        let utf16 = |text: &str, big: bool| -> Vec<u8> {
-            let bytes = |unit: u16| if big { unit.to_be_bytes() } else { unit.to_le_bytes() };
-            text.encode_utf16().flat_map(bytes).collect()
-        };
-        assert_eq!(read("\u{feff}\u{feff}a\r\n".as_bytes()).unwrap(), "a\r\n");
-        for (text, big) in
-            [("\u{feff}pé", false), ("\u{feff}pé", true), ("pé", false), ("pé", true)]
-        {
-            assert_eq!(decode_text(&utf16(text, big)).unwrap().as_str(), "pé");
-        }
-        assert_eq!(read(b"").unwrap(), "");
-        for (bytes, cause) in [
-            (utf16("\u{feff}1234\r\n", false), "iconv -f UTF-16"),
-            (utf16("\u{feff}1234\r\n", true), "iconv -f UTF-16"),
-            (utf16("1234", false), "iconv -f UTF-16"),
-            (utf16("1234", true), "iconv -f UTF-16"),
-            (b"caf\xe9".to_vec(), "not UTF-8"),
-            (b"a\0b".to_vec(), "not UTF-8"),
-            (vec![0; 32], "not UTF-8"),
+    fn nothing_is_guessed_and_the_error_names_the_line() {
+        let [_, unmarked_little, unmarked_big] = encoded("1234");
+        for (bytes, line) in [
+            (&unmarked_little[..], 1),
+            (&unmarked_big, 1),
+            (b"a\r\nb\r\ncaf\xe9\n", 3),
+            (b"a\n\xc3", 2),
+            (b"a\n\0\n\xff", 2),
+            // Half a code unit, half a surrogate pair, and UTF-32.
+            (b"\xff\xfea\0\n\0b", 2),
+            (b"\xfe\xff\xd8\x00\0a", 1),
+            (b"\xff\xfe\0\0a\0\0\0", 1),
         ] {
-            let error = read(&bytes).unwrap_err();
-            assert!(error.contains(cause), "{bytes:?}: {error}");
+            let error = decode_text(bytes).unwrap_err().to_string();
+            assert!(error.ends_with(&format!("but line {line} is not")), "{bytes:?}: {error}");
         }
     }
 }

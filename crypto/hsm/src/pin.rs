@@ -55,10 +55,11 @@ impl PinFile {
         let bytes = files::read(path).map_err(|unusable| read_error(unusable.kind))?;
         let legacy = std::str::from_utf8(&bytes).unwrap_or_default();
         let legacy = legacy.trim_end_matches(LINE_BREAKS).to_owned();
-        let pin = files::text(bytes).and_then(|text| match text.trim_matches(LINE_BREAKS) {
-            "" => Err(FileErrorKind::Empty),
-            pin => Ok(pin.to_owned()),
-        });
+        let pin =
+            files::decode_text(&bytes).and_then(|text| match text.trim_matches(LINE_BREAKS) {
+                "" => Err(FileErrorKind::Empty),
+                pin => Ok(pin.to_owned()),
+            });
         let differs = !legacy.is_empty() && pin.as_ref().ok() != Some(&legacy);
         let legacy = SecretString::from(legacy);
         Ok(Self {
@@ -83,6 +84,7 @@ mod tests {
             ("1234\r\n\n", Some("1234"), None),
             (" 12 34 \n", Some(" 12 34 "), None),
             ("\u{feff}1234\n", Some("1234"), Some("\u{feff}1234")),
+            ("\u{feff}\u{feff}1234", Some("1234"), Some("\u{feff}\u{feff}1234")),
             ("\n1234\n", Some("1234"), Some("\n1234")),
             ("a\0b\0c\0d\0", None, Some("a\0b\0c\0d\0")),
             ("\r\n", None, None),
@@ -94,8 +96,10 @@ mod tests {
             assert_eq!(text(read.pin.ok()).as_deref(), pin, "{bytes:?}");
             assert_eq!(text(read.legacy_pin).as_deref(), legacy, "{bytes:?}");
         }
-        std::fs::write(&file, b"\xff\xfe1\0").unwrap();
+        std::fs::write(&file, b"\xff\xfe1\0\r\0\n\0").unwrap();
+        assert_eq!(read(&file).unwrap().expose_secret(), "1");
+        std::fs::write(&file, b"caf\xe9").unwrap();
         let error = read(&file).unwrap_err().to_string();
-        assert!(error.contains("iconv -f UTF-16"), "{error}");
+        assert!(error.contains("must be text in UTF-8"), "{error}");
     }
 }

@@ -239,7 +239,7 @@ pub(super) fn identities(identity: &Path) -> Result<Identities, String> {
     if secret.starts_with(b"age-encryption.org/") {
         Err(to_error(identity, &IdentityError::Encrypted))
     } else {
-        let secret = files::text(secret).map_err(|reason| to_error(identity, &reason))?;
+        let secret = files::decode_text(&secret).map_err(|reason| to_error(identity, &reason))?;
         Identities::parse(&secret).map_err(|error| to_error(identity, &error))
     }
 }

@@ -120,7 +120,7 @@ impl CredentialCommand {
 /// Reads a credential file, and returns its digest, its expiry, and whether it is a CA certificate.
 fn read(file: &Path) -> Result<(String, Option<Time>, bool), CliError> {
     let bytes = user_file::read(file)?;
-    let text = files::text(bytes.clone()).unwrap_or_default();
+    let text = files::decode_text(&bytes).unwrap_or_default();
     let token = only_jwt(&text).map_err(|reason| source::read_error(file, reason))?;
     let (digest, end_s, is_authority) = match token {
         Some(token) => {

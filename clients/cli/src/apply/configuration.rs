@@ -163,11 +163,5 @@ fn files_of(path: &Path) -> Result<Vec<PathBuf>, String> {
 }
 
 fn read_text(path: &Path) -> Result<Zeroizing<String>, String> {
-    let unreadable = |error| format!("cannot read {error}");
-    let bytes = files::read(path).map_err(unreadable)?;
-    files::decode_text(&bytes).ok_or_else(|| {
-        let valid = std::str::from_utf8(&bytes).err().map_or(0, |error| error.valid_up_to());
-        let line = bytes[..valid].split(|byte| *byte == b'\n').count();
-        format!("{}:{line}: the file must be text in UTF-8 or UTF-16", path.display())
-    })
+    files::read_text(path).map_err(|error| format!("cannot read {error}"))
 }

@@ -176,21 +176,24 @@ fn lines(
     let file = File::open(path).map_err(read_error)?;
     let mut file =
         BufReader::new(progress(file.metadata().map_err(read_error)?.len()).wrap_read(file));
+    files::require_utf8(file.fill_buf().map_err(read_error)?)
+        .map_err(|reason| CliError::in_file(path, reason))?;
     let mut next = || {
         let mut line = Vec::new();
         (&mut file)
             .take(LINE_MAX)
             .read_until(b'\n', &mut line)
-            // Decode lossily, so that invalid UTF-8 is reported as damage to a specific leaf.
-            .map(|bytes| (bytes > 0).then(|| String::from_utf8_lossy(&line).into_owned()))
+            .map(|bytes| (bytes > 0).then_some(line))
             .map_err(read_error)
     };
-    let header = serde_json::from_str(next()?.unwrap_or_default().trim_start_matches('\u{feff}'));
-    let header: ExportHeader = header.map_err(|_| {
+    let header = files::decode_text(&next()?.unwrap_or_default()).unwrap_or_default();
+    let header: ExportHeader = serde_json::from_str(&header).map_err(|_| {
         CliError::in_file(path, "it does not begin as `audit export --jsonl` writes it")
     })?;
     let mut replay = TreeReplay::begin(&header, earlier)?;
     while let Some(line) = next()? {
+        // Decode lossily, so that invalid UTF-8 is reported as damage to a specific leaf.
+        let line = String::from_utf8_lossy(&line);
         if !line.trim().is_empty() {
             replay.push_json_line(&line)?;
         }

@@ -182,8 +182,8 @@ pub(super) fn read(file: &Path) -> Result<String, CliError> {
 /// Reads only the certificate request of a file, which may also contain a private key.
 pub(super) fn read_request(file: &Path) -> Result<String, CliError> {
     let bytes = user_file::read(file)?;
-    let text = files::decode_text(&bytes);
-    let pem = crypto::x509::request_pem(text.as_deref().map_or("", |text| text), &bytes);
+    let text = files::decode_text(&bytes).unwrap_or_default();
+    let pem = crypto::x509::request_pem(&text, &bytes);
     pem.ok_or_else(|| {
         source::read_error(file, "it must have exactly one certificate request (CSR) in PEM or DER")
     })

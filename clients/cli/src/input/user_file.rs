@@ -101,7 +101,7 @@ impl InputEncoding {
         if !self.is_explicit() {
             return Ok(bytes);
         }
-        let text = files::decode_text(&bytes).ok_or(files::FileErrorKind::NotText)?;
+        let text = files::decode_text(&bytes)?;
         let bytes = if self.hex {
             // OpenSSL separates bytes with colons, and .NET with hyphens.
             let mut digits = strip_whitespace(&text);
@@ -128,13 +128,10 @@ impl InputEncoding {
 
 fn text_warning(bytes: &[u8]) -> Option<String> {
     let is_printable = |it: char| !it.is_control() || it.is_ascii_whitespace();
-    let text = files::decode_text(bytes).filter(|text| text.chars().all(is_printable))?;
+    let text = files::decode_text(bytes).ok().filter(|text| text.chars().all(is_printable))?;
     let extras = [
-        (!bytes.ends_with(text.as_bytes()), "its UTF-16 encoding"),
-        (
-            matches!(bytes, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]),
-            "its byte-order mark",
-        ),
+        (files::require_utf8(bytes).is_err(), "its UTF-16 encoding"),
+        (bytes != text.as_bytes(), "its byte-order mark"),
         (text.ends_with(['\r', '\n']), "its final line break"),
     ];
     let extras: Vec<_> =
@@ -174,7 +171,7 @@ pub(crate) fn public_key(path: &Path) -> Result<Bytes64, CliError> {
     let text = as_utf8(&bytes);
     let decode = || -> Result<_, DecodeError> {
         if is_pem(&text) {
-            return Ok(Bytes64::parse(&files::pem::public_key(&String::from_utf8_lossy(&text))?)?);
+            return Ok(Bytes64::parse(&files::pem::public_key(&files::decode_text(&bytes)?)?)?);
         }
         match files::ForeignFormat::detect(&text) {
             Some(format) => Err(files::FileErrorKind::from(format).into()),
@@ -187,7 +184,7 @@ pub(crate) fn public_key(path: &Path) -> Result<Bytes64, CliError> {
 /// Reads the field `name` from saved command output, or else the file's whole text with whitespace
 /// removed.
 pub(crate) fn text_value(path: &Path, name: &str) -> Result<String, CliError> {
-    let text = files::text(read(path)?).map_err(|error| source::read_error(path, error))?;
+    let text = read_text(path)?;
     let printed = output_field(&text, name).map_err(|error| source::read_error(path, error))?;
     Ok(printed.unwrap_or_else(|| strip_whitespace(&text).to_string()))
 }
@@ -212,8 +209,13 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
     }
 }
 
+/// Like [`read`], for a file that must be text.
+pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
+    files::decode_text(&read(path)?).map_err(|error| source::read_error(path, error))
+}
+
 fn decode_if_base64(bytes: &[u8]) -> Bytes64 {
-    let text = files::decode_text(bytes);
+    let text = files::decode_text(bytes).ok();
     text.and_then(|text| Bytes64::parse(&strip_whitespace(&text)).ok())
         .unwrap_or_else(|| bytes.to_vec().into())
 }
@@ -253,12 +255,21 @@ mod tests {
     }
 
     #[test]
+    fn a_raw_key_that_begins_like_a_byte_order_mark_is_not_decoded() {
+        for mark in [&b"\xff\xfe"[..], b"\xfe\xff", b"\xef\xbb\xbf"] {
+            let key = [mark, &[0x5a; 30]].concat();
+            let material = RAW.material(key.clone().into()).unwrap();
+            assert_eq!(material.bytes.expose(<[u8]>::to_vec), key);
+        }
+    }
+
+    #[test]
     fn editor_artifacts_are_reported_or_stripped() {
         for (file, extra) in [
             ("pé\r\n".as_bytes(), "final line break"),
             ("\u{feff}pé".as_bytes(), "byte-order mark"),
             (b"\xff\xfep\0\xe9\0\r\0\n\0", "UTF-16"),
-            (b"\0p\0\xe9", "UTF-16"),
+            (b"\xfe\xff\0p\0\xe9", "UTF-16"),
         ] {
             assert!(text_warning(file).unwrap().contains(extra), "{extra}");
             assert_eq!(*RAW.decode(file.to_vec().into()).unwrap(), file);

@@ -107,7 +107,7 @@ impl Create {
             };
         };
         // Checked here too, so that a private key is never sent by mistake.
-        let text = files::text(files::read(file).map_err(CliError::unreadable)?).ok();
+        let text = files::decode_text(&files::read(file).map_err(CliError::unreadable)?).ok();
         let pem = text.filter(|it| crypto::key::spki_from_pem(it).is_some()).ok_or_else(|| {
             CliError::in_file(
                 file,

@@ -170,9 +170,8 @@ fn failure(response: &Response, errors: &[String]) -> String {
 
 pub(super) fn read_backup_file(file: &Path) -> Result<Vec<VaultBackup>, CliError> {
     let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
-    let text = files::decode_text(&files::read(path).map_err(CliError::unreadable)?);
-    text.map_or(Err(VaultBackupError::NotABackup), |text| parse_backups(&text))
-        .map_err(|error| CliError::in_file(file, error))
+    let text = files::read_text(path).map_err(CliError::unreadable)?;
+    parse_backups(&text).map_err(|error| CliError::in_file(file, error))
 }
 
 /// Parses the output of one or more runs of `vault read`: tables, JSON, or the fields alone.

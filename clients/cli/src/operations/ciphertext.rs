@@ -122,7 +122,8 @@ fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
              of piping it";
         return Err(CliError::in_file(path, reason));
     }
-    let text = files::text(bytes).map_err(|reason| CliError::unreadable(reason.with_path(path)))?;
+    let text = files::decode_text(&bytes)
+        .map_err(|reason| CliError::unreadable(reason.with_path(path)))?;
     let parse = |(line, entry): (usize, &str)| {
         let tip =
             if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };

@@ -114,7 +114,8 @@ impl Verify {
     }
 }
 
-/// A report can be much larger than the files that `files::read_text` accepts.
+/// `files::read_text` would reject some genuine reports: they can be much larger than its limit, and
+/// they quote policies verbatim, including any NUL.
 fn read(file: &Path) -> Result<String, CliError> {
     let text = fs::read_to_string(file).map_err(|error| CliError::in_file(file, error))?;
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))

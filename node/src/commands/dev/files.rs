@@ -65,7 +65,7 @@ pub(super) fn write_vault_variables(
 ) -> io::Result<()> {
     let Some(address) = addresses.iter().flatten().next() else { return Ok(()) };
     let ca = shell_quote(&plan.ca());
-    let token = fs::read_to_string(plan.token())?;
+    let token = files::read_text(&plan.token()).map_err(io::Error::other)?.to_string();
     let variables = format!(
         "export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={ca}\nexport VAULT_TOKEN={token}\n"
     );
@@ -89,7 +89,7 @@ pub(super) fn write_cluster(
     console_url: Option<&str>,
     aws_region: Option<&str>,
 ) -> io::Result<()> {
-    let token = fs::read_to_string(plan.token())?;
+    let token = files::read_text(&plan.token()).map_err(io::Error::other)?.to_string();
     let module = match plan.hsm {
         SlotKind::Softhsm => Some(softhsm::module().map_err(io::Error::other)?),
         SlotKind::Embedded => None,

@@ -36,7 +36,7 @@ fn configure_node(node: &PlannedNode) -> io::Result<[Option<String>; 4]> {
     if node.is_arbiter() {
         return Ok(Default::default());
     }
-    let text = fs::read_to_string(node.config())?;
+    let text = files::read_text(&node.config()).map_err(io::Error::other)?;
     let config: String =
         text.lines().filter(|line| !line.ends_with(MARK)).flat_map(|line| [line, "\n"]).collect();
     let mut sections = String::new();

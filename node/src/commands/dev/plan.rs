@@ -78,11 +78,11 @@ impl PlannedNode {
 impl ClusterPlan {
     /// A client with the cluster's first token.
     pub(super) fn client(&self) -> Result<client::Client, String> {
-        let read = |path| fs::read_to_string(path).map_err(|error| error.to_string());
+        let read = |path: PathBuf| files::read_text(&path).map_err(|error| error.to_string());
         let builder = client::Client::builder(self.addresses());
         builder
-            .ca_pem(read(self.ca())?)
-            .token(read(self.token())?)
+            .ca_pem(read(self.ca())?.as_str())
+            .token(read(self.token())?.as_str())
             .build()
             .map_err(|error| error.to_string())
     }

@@ -85,11 +85,8 @@ pub(super) fn list(folder: &Path) -> Result<Vec<PathBuf>, CliError> {
     Ok(paths)
 }
 
-/// Reads a text file, in any encoding that an editor or a shell on Windows may have used.
 pub(super) fn read(file: &Path) -> Result<Zeroizing<String>, CliError> {
-    let bytes =
-        files::read(file).map_err(|error| CliError::local(format_args!("cannot read {error}")))?;
-    files::decode_text(&bytes).ok_or_else(|| in_file(file, "it must be text in UTF-8 or UTF-16"))
+    files::read_text(file).map_err(|error| CliError::local(format_args!("cannot read {error}")))
 }
 
 /// Creates a file that only its owner can read. It appears whole and synced, and never replaces another.

@@ -104,7 +104,8 @@ fn folders_are_read_as_people_and_kubernetes_save_them() {
     assert!(loaded.values().skip(1).all(|key| key.fields["description"] == "M\nü"));
 
     write("d.toml", b"[[key]]\nname = 'd'\ndescription = 'M\xfcller'");
-    assert!(load().err().unwrap()[0].contains("d.toml:3: the file must be text in UTF-8"));
+    let error = &load().err().unwrap()[0];
+    assert!(error.contains("d.toml: it must be text") && error.contains("line 3"), "{error}");
     let empty = tempfile::tempdir().unwrap();
     assert!(
         Configuration::load(&[empty.path().to_owned()]).err().unwrap()[0].contains("has no *.toml")

@@ -116,8 +116,7 @@ fn read_claims(path: &Path) -> Result<Claims, CliError> {
             "name a file with the claims as a JSON object, or pipe them in",
         ));
     }
-    let text =
-        files::text(user_file::read(path)?).map_err(|reason| source::read_error(path, reason))?;
+    let text = user_file::read_text(path)?;
     // The request's own parser rejects a claim that has two values.
     let as_request =
         |_: Claims| serde_json::from_str::<SignJwt>(&format!(r#"{{"claims":{}}}"#, text.as_str()));

@@ -36,7 +36,7 @@ impl Verify {
         if self.jwt.as_os_str() == STDIO_PATH && std::io::stdin().is_terminal() {
             return Err(CliError::local("name a file with the token, or pipe it in"));
         }
-        let text = files::decode_text(&user_file::read(&self.jwt)?).unwrap_or_default();
+        let text = user_file::read_text(&self.jwt)?;
         let malformed = || source::read_error(&self.jwt, "it must have exactly one JWT");
         let (input, signature) = text.trim().rsplit_once('.').ok_or_else(malformed)?;
         let (header, claims) = input.split_once('.').ok_or_else(malformed)?;

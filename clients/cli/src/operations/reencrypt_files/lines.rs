@@ -103,10 +103,7 @@ impl ReencryptJob<'_> {
     }
 
     fn pass(&mut self, pass: &mut FilePass<'_>) -> io::Result<()> {
-        let beginning = pass.reader.fill_buf()?.to_vec();
-        if let Err(reason @ files::FileErrorKind::Utf16) = files::text(beginning.into()) {
-            return Err(io::Error::other(reason));
-        }
+        files::require_utf8(pass.reader.fill_buf()?).map_err(io::Error::other)?;
         while !self.is_stopped() {
             let LineChunk { bytes, items } = self.read_chunk(pass)?;
             if bytes.is_empty() {

@@ -20,7 +20,7 @@ const UNSUPPORTED: [&str; 9] = [
 /// What is wrong with a credentials file. No message quotes the file.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum CredentialsFileError {
-    #[error("must be a text file")]
+    #[error("must be text in UTF-8, or in UTF-16 with a byte-order mark")]
     NotText,
     #[error(
         "must have a heading such as `[default]`, followed by `name = value` lines: see line {0}"
@@ -40,7 +40,7 @@ type Profile<'a> = BTreeMap<String, &'a str>;
 
 /// Returns the keys of the named profile, or else of the only profile or the one called `default`.
 pub(crate) fn parse(bytes: &[u8], name: Option<&str>) -> Result<Credentials, CredentialsFileError> {
-    let text = files::decode_text(bytes).ok_or(CredentialsFileError::NotText)?;
+    let text = files::decode_text(bytes).map_err(|_| CredentialsFileError::NotText)?;
     let mut profiles = profiles(&text)?;
     // A person who names a profile may keep others in the same file for other programs.
     profiles.retain(|candidate, _| name.is_none_or(|name| name == *candidate));

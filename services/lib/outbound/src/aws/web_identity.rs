@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use files::{FileErrorKind, FileReadError};
+use files::FileReadError;
 use http::Method;
 use http::header::CONTENT_TYPE;
 use tokio::sync::Mutex;
@@ -143,10 +143,8 @@ impl RoleSession {
 
 /// Reads a file that contains one token.
 pub(crate) fn read_token(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
-    let invalid = |kind: FileErrorKind| kind.with_path(path);
-    let bytes = files::read(path)?;
-    let text = files::decode_text(&bytes).ok_or(FileErrorKind::NotText).map_err(invalid)?;
-    Ok(files::word(&text).map_err(invalid)?.to_owned().into())
+    let text = files::read_text(path)?;
+    Ok(files::word(&text).map_err(|kind| kind.with_path(path))?.to_owned().into())
 }
 
 /// Reads the credentials and their expiry from STS's response.
