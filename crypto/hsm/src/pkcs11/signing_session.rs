@@ -144,7 +144,7 @@ impl<'a> SigningSession<'a> {
         let id = self.bytes(handle, AttributeType::Id)?.unwrap_or_default();
         let label = self.bytes(handle, AttributeType::Label)?.unwrap_or_default();
         if label.starts_with(b"strongroom/") || is_scratch(&label) {
-            return Err(CallError::Denied("a node's own keys cannot be linked".into()));
+            return Err(CallError::node_key());
         }
         if id.len().max(label.len()) > TOKEN_OBJECT_MAX {
             let reason =

@@ -112,6 +112,13 @@ pub enum CallError {
     TokenFailed(String),
 }
 
+impl CallError {
+    /// The refusal to link one of a node's own keys.
+    pub fn node_key() -> Self {
+        Self::Denied("a node's own keys cannot be linked".into())
+    }
+}
+
 /// Encodes a message after its length, which has four bytes in big-endian order.
 pub fn frame<T: Serialize>(message: &T) -> std::io::Result<Vec<u8>> {
     let body = postcard::to_stdvec(message).map_err(std::io::Error::other)?;

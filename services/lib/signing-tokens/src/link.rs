@@ -58,7 +58,7 @@ impl SigningTokens {
             })?;
         // The token's user can change a label, but not a public key.
         if self.0.local.read(|view| is_node_key(view, &found.spki))? {
-            return Err(Error::ForbiddenBySetting("a node's own keys cannot be linked".into()));
+            return Err(Error::ForbiddenBySetting(CallError::node_key().to_string()));
         }
         let link = new_link(source.token.clone(), found, &public);
         if source.public_key_hash.is_some_and(|expected| expected != link.public_key_hash) {
