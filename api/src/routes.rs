@@ -10,7 +10,7 @@ use bytes::Bytes;
 use gateway::requests::Authenticate;
 use gateway::{Gateway, Node, Services, TypedRequest};
 use model_types::Action;
-use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
+use wire::recipient::{DataKey, Plaintext, Random};
 
 use self::access::access_routes;
 use self::authorities::{authority_routes, public_authority_routes};
@@ -114,7 +114,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(get("/v1/cluster/settings", Action::ShowSettings, "Show the settings of the cluster")
             .returns::<wire::Settings>(), settings::show)
         .on(patch("/v1/cluster/settings", Action::UpdateSettings, "Change the settings of the cluster")
-            .takes::<wire::SettingsBody<wire::SettingsPatch>>()
+            .takes::<wire::SettingsPatch>()
             .returns::<wire::Settings>(), settings::update)
         .on(get("/v1/cluster/recovery-kits", Action::ListRecoveryKits, "List the recovery kits and the KEK epochs that each can recover")
             .returns::<wire::RecoveryKits>(), kits::list)
@@ -151,13 +151,13 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(post("/v1/audit/prune", Action::PruneAudit, "Delete the oldest audit records")
             .takes::<wire::PruneAudit>().returns::<wire::AuditPruned>(), audit_log::prune)
         .on(post("/v1/audit/sinks", Action::CreateSink, "Send the audit log to a file, syslog, a webhook or an OTLP collector")
-            .takes::<wire::Extended<wire::CreateSink, wire::SinkTransport>>().creates::<wire::Sink>(), sinks::create)
+            .takes::<wire::CreateSink>().creates::<wire::Sink>(), sinks::create)
         .on(get("/v1/audit/sinks", Action::ListSinks, "List the sinks")
             .query(pagination::PAGE).returns::<wire::Sinks>(), sinks::list)
         .on(get("/v1/audit/sinks/{id}", Action::ShowSink, "Show a sink")
             .returns::<wire::Sink>(), sinks::show)
         .on(patch("/v1/audit/sinks/{id}", Action::UpdateSink, "Change a sink, or its position")
-            .takes::<wire::Extended<wire::UpdateSink, wire::SinkTransport>>().returns::<wire::Sink>(), sinks::update)
+            .takes::<wire::UpdateSink>().returns::<wire::Sink>(), sinks::update)
         .on(delete("/v1/audit/sinks/{id}", Action::DeleteSink, "Remove a sink"), sinks::delete)
         .on(get("/v1/audit/witnesses", Action::ListWitnesses, "List the witnesses")
             .returns::<wire::Witnesses>(), witnesses::list)
@@ -170,7 +170,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
     table
         // Routes that manage keys.
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
-            .takes::<wire::Extended<wire::Extended<wire::CreateKey, wire::KeyDerivation>, wire::PublicKeyPem>>().creates::<wire::Key>(), manage::create)
+            .takes::<wire::CreateKey>().creates::<wire::Key>(), manage::create)
         .on(get("/v1/keys", Action::ListKeys, "List the keys")
             .query(manage::LIST)
             .returns::<wire::Keys>(), manage::list)
@@ -239,29 +239,29 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .takes::<wire::CompromiseRequest>().returns::<wire::Version>(), lifecycle::compromise_version)
         // Routes for cryptographic operations.
         .on(post("/v1/keys/{name}/encrypt", Action::Encrypt, "Encrypt a small value, or a batch of them")
-            .takes_batch::<wire::WithContext<wire::Encrypt>>().returns_batch::<wire::Ciphertext>(), encryption::encrypt)
+            .takes_batch::<wire::Encrypt>().returns_batch::<wire::Ciphertext>(), encryption::encrypt)
         .on(post("/v1/keys/{name}/decrypt", Action::Decrypt, "Decrypt a ciphertext with this key")
-            .takes_ciphertexts::<wire::WithContext<Decrypt>>().returns_batch::<Plaintext>(), encryption::decrypt)
+            .takes_ciphertexts::<wire::Decrypt>().returns_batch::<Plaintext>(), encryption::decrypt)
         .on(post("/v1/decrypt", Action::DecryptAny, "Decrypt with the key that the ciphertext names")
-            .takes_ciphertexts::<wire::WithContext<Decrypt>>().returns_batch::<Plaintext>(), encryption::decrypt_any)
+            .takes_ciphertexts::<wire::Decrypt>().returns_batch::<Plaintext>(), encryption::decrypt_any)
         .on(post("/v1/keys/{name}/reencrypt", Action::Reencrypt, "Re-encrypt a ciphertext; the plaintext never leaves the cluster")
-            .takes_ciphertexts::<wire::Extended<wire::WithContext<wire::Reencrypt>, wire::TargetContext>>().returns_batch::<wire::Ciphertext>(), encryption::reencrypt)
+            .takes_ciphertexts::<wire::Reencrypt>().returns_batch::<wire::Ciphertext>(), encryption::reencrypt)
         .on(post("/v1/keys/{name}/raw-encrypt", Action::RawEncrypt, "Encrypt with a raw AES key, in a block cipher mode of your choice")
-            .takes::<wire::Extended<wire::RawEncrypt, wire::RawVersion>>().returns::<wire::RawCiphertext>(), raw::encrypt)
+            .takes::<wire::RawEncrypt>().returns::<wire::RawCiphertext>(), raw::encrypt)
         .on(post("/v1/keys/{name}/raw-decrypt", Action::RawDecrypt, "Decrypt with a raw AES key")
             .takes::<wire::RawDecrypt>().returns::<wire::RawPlaintext>(), raw::decrypt)
         .on(post("/v1/keys/{name}/data-key", Action::MakeDataKey, "Create a data key")
-            .takes::<wire::WithContext<DataKeyRequest>>().returns::<DataKey>(), encryption::data_key)
+            .takes::<wire::DataKeyRequest>().returns::<DataKey>(), encryption::data_key)
         .on(post("/v1/random", Action::DrawRandom, "Generate random bytes")
-            .takes::<RandomRequest>().returns::<Random>(), encryption::random)
+            .takes::<wire::RandomRequest>().returns::<Random>(), encryption::random)
         .on(post("/v1/keys/{name}/data-key-pair", Action::MakeDataKeyPair, "Create a key pair whose private key is encrypted under this key")
             .takes::<wire::DataKeyPairRequest>().returns::<wire::DataKeyPair>(), encryption::data_key_pair)
         .on(post("/v1/keys/{name}/sign", Action::Sign, "Sign a message or a digest")
-            .takes_batch::<wire::WithSalt<wire::SignRequest>>().returns_batch::<wire::Signature>(), signing::sign)
+            .takes_batch::<wire::Sign>().returns_batch::<wire::Signature>(), signing::sign)
         .on(post("/v1/keys/{name}/sign-jwt", Action::Sign, "Sign a JSON Web Token (JWT)")
             .named("sign_jwt").takes::<wire::SignJwt>().returns::<wire::SignedJwt>(), jwt::sign)
         .on(post("/v1/keys/{name}/verify", Action::Verify, "Verify a signature")
-            .takes_batch::<wire::WithSalt<wire::Verify>>().returns_batch::<wire::Verified>(), signing::verify)
+            .takes_batch::<wire::Verify>().returns_batch::<wire::Verified>(), signing::verify)
         .on(post("/v1/keys/{name}/mac", Action::Mac, "Compute a message authentication code")
             .takes_batch::<wire::MakeMac>().returns_batch::<wire::Mac>(), signing::mac)
         .on(post("/v1/keys/{name}/verify-mac", Action::VerifyMac, "Verify a message authentication code")

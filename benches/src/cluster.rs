@@ -35,8 +35,8 @@ pub fn create(target: &LoadTarget, prefix: &str) -> Workload {
 /// Changes the setting `serve_on`, and waits until every node knows it.
 pub async fn set_serve_on(cluster: &DevCluster, serve_on: ServeOn) {
     let client = cluster.client();
-    let others = SettingsPatch::default();
-    client.update_settings_with(&others, serve_on.into()).await.expect("the setting is changed");
+    let patch = SettingsPatch { serve_on: wire::Patch::Set(serve_on), ..SettingsPatch::default() };
+    client.update_settings(&patch).await.expect("the setting is changed");
     cluster.await_caught_up().await;
 }
 

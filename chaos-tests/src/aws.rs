@@ -54,8 +54,13 @@ impl Credentials {
         client: &Client,
         principal: Option<String>,
     ) -> Result<Self, client::Error> {
-        let body = wire::CreateAccessKey { name: "xks".into(), principal, ..<_>::default() };
-        let created = client.create_xks_access_key(&body, None).await?;
+        let body = wire::CreateAccessKey {
+            name: "xks".into(),
+            principal,
+            kind: wire::AccessKeyKind::Xks,
+            ..<_>::default()
+        };
+        let created = client.create_access_key(&body).await?;
         let secret = created.secret_access_key.expose().to_owned();
         Ok(Self { id: created.access_key_id, secret, region: "eu-west-1".into() })
     }

@@ -70,7 +70,6 @@ const CHECKS: [Step; 14] = [
             "chaos-tests/tokens",
             "chaos-tests/tours/applications",
             "chaos-tests/vault",
-            "clients/rust/tests/released_api",
             "docs/using",
             "xtask/conda",
         ];

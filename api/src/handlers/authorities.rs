@@ -25,11 +25,9 @@ use crate::response::reply::{Reply, StreamedReply};
 pub(crate) const PEM: &str = "application/x-pem-file";
 pub(crate) const CRL: &str = "application/pkix-crl";
 
-pub(crate) type RolloverBody =
-    wire::Extended<wire::Extended<wire::RollOverCa, wire::KeepSubject>, wire::CaLink>;
-
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let wire::Extended { base: new, extension: link } = call.json()?;
+    let wire::CreateCa { name, subject, algorithm, ttl, parent, external, link } = call.json()?;
+    let new = values::certificates::CreateCa { name, subject, algorithm, ttl, parent, external };
     let request = CreateCa { new, link: ca_source(link)? };
     let created = dispatcher.dispatch(&call.request, &request).await?;
     Reply::from_change(created, |ca| Ok(ca_reply(ca)?.status(StatusCode::CREATED)))
@@ -66,11 +64,9 @@ pub(crate) async fn roll_over(
     call: RestRequest,
 ) -> HandlerResult {
     let ca = call.path_name("ca")?;
-    let body: Option<RolloverBody> = call.json_or_default()?;
-    let (options, keeps_subject, link) = body
-        .map(|body| (body.base.base, body.base.extension.0, body.extension))
-        .unwrap_or_default();
-    let request = RollOverCa { ca, options, keeps_subject, link: ca_source(link)? };
+    let wire::RollOverCa { ttl, keep_subject, link } = call.json_or_default()?;
+    let options = values::certificates::RollOverCa { ttl };
+    let request = RollOverCa { ca, options, keeps_subject: keep_subject, link: ca_source(link)? };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, ca_reply)
 }
 
@@ -122,7 +118,25 @@ pub(crate) async fn put_profile(
     call: RestRequest,
 ) -> HandlerResult {
     let (ca, profile) = profile_path(&call)?;
-    let wire::Extended { base: new, extension: subject } = call.json()?;
+    let wire::PutProfile {
+        requesters,
+        dns_names,
+        ip_ranges,
+        uris,
+        wildcards,
+        usages,
+        max_ttl,
+        subject,
+    } = call.json()?;
+    let new = values::certificates::PutProfile {
+        requesters,
+        dns_names,
+        ip_ranges,
+        uris,
+        wildcards,
+        usages,
+        max_ttl,
+    };
     let request = PutProfile { ca, profile, new, subject };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, profile_reply)
 }

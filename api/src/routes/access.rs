@@ -16,7 +16,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
     table
         // Routes for bearer tokens and login sessions.
         .on(post("/v1/tokens", Action::CreateToken, "Create a bearer token")
-            .takes::<wire::Extended<wire::CreateToken, wire::Renewable>>().creates::<wire::CreatedToken>(), tokens::create)
+            .takes::<wire::CreateToken>().creates::<wire::CreatedToken>(), tokens::create)
         .on(get("/v1/tokens", Action::ListTokens, "List the bearer tokens without their secrets")
             .query(tokens::LIST).returns::<wire::Tokens>(), tokens::list)
         .on(delete("/v1/tokens/{id}", Action::RevokeToken, "Revoke a bearer token"), tokens::revoke)
@@ -50,7 +50,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .query(PAGE).returns::<wire::AccessTombstones>(), restored::tombstones)
         // Routes that manage the trusted issuers of JWTs and client certificates.
         .on(put("/v1/issuers/{issuer}", Action::PutIssuer, "Trust an issuer of JWTs or of client certificates")
-            .takes::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>().returns::<wire::Issuer>(), issuers::put)
+            .takes::<wire::PutIssuer>().returns::<wire::Issuer>(), issuers::put)
         .on(get("/v1/issuers", Action::ListIssuers, "List the issuers")
             .query(PAGE).returns::<wire::Issuers>(), issuers::list)
         .on(get("/v1/issuers/{issuer}", Action::ShowIssuer, "Show an issuer")
@@ -82,7 +82,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             client_certificates::revoke)
         // Routes that manage the credentials of AWS clients.
         .on(post("/v1/access-keys", Action::CreateAccessKey, "Create an access key for an AWS client")
-            .takes::<wire::CreateAccessKeyOfKind>().creates::<wire::CreatedAccessKey>(), access_keys::create)
+            .takes::<wire::CreateAccessKey>().creates::<wire::CreatedAccessKey>(), access_keys::create)
         .on(get("/v1/access-keys", Action::ListAccessKeys, "List the access keys without their secrets")
             .query(PAGE).returns::<wire::AccessKeys>(), access_keys::list)
         .on(delete("/v1/access-keys/{id}", Action::RevokeAccessKey, "Revoke an access key"), access_keys::revoke)

@@ -25,7 +25,7 @@ pub(super) fn public_authority_routes(table: RouteTable<Services>) -> RouteTable
 pub(super) fn authority_routes(table: RouteTable<Services>) -> RouteTable<Services> {
     public_authority_routes(table)
         .on(post("/v1/cas", Action::CreateCa, "Create a certificate authority (CA) and its key")
-            .takes::<wire::Extended<wire::CreateCa, wire::CaLink>>().creates::<wire::CertificateAuthority>(), handlers::create)
+            .takes::<wire::CreateCa>().creates::<wire::CertificateAuthority>(), handlers::create)
         .on(get("/v1/cas", Action::ListCas, "List the CAs")
             .query(PAGE).returns::<wire::CertificateAuthorities>(), handlers::list)
         .on(get("/v1/cas/{ca}", Action::ShowCertificateAuthority, "Show a CA and its keys")
@@ -35,7 +35,7 @@ pub(super) fn authority_routes(table: RouteTable<Services>) -> RouteTable<Servic
         .on(put("/v1/cas/{ca}/certificate", Action::SetCaCertificate, "Store the certificate that an external CA has issued")
             .takes::<wire::SetCaCertificate>().returns::<wire::CertificateAuthority>(), handlers::set_certificate)
         .on(post("/v1/cas/{ca}/rollover", Action::RollOverCa, "Give a CA a new key")
-            .may_take::<handlers::RolloverBody>().returns::<wire::CertificateAuthority>(), handlers::roll_over)
+            .may_take::<wire::RollOverCa>().returns::<wire::CertificateAuthority>(), handlers::roll_over)
         .on(post("/v1/cas/{ca}/sign-intermediate", Action::SignIntermediate, "Certify an intermediate CA whose key is elsewhere")
             .takes::<wire::SignIntermediate>().returns::<wire::IssuedCertificate>(), handlers::sign_intermediate)
         .on(post("/v1/cas/{ca}/revoke", Action::RevokeIssued, "Revoke a certificate")
@@ -43,7 +43,7 @@ pub(super) fn authority_routes(table: RouteTable<Services>) -> RouteTable<Servic
         .on(get("/v1/cas/{ca}/profiles", Action::ListProfiles, "List a CA's profiles")
             .query(PAGE).returns::<wire::Profiles>(), handlers::profiles)
         .on(put("/v1/cas/{ca}/profiles/{profile}", Action::PutProfile, "Create or replace a profile")
-            .takes::<wire::Extended<wire::PutProfile, wire::ProfileSubject>>().returns::<wire::Profile>(), handlers::put_profile)
+            .takes::<wire::PutProfile>().returns::<wire::Profile>(), handlers::put_profile)
         .on(get("/v1/cas/{ca}/profiles/{profile}", Action::ShowProfile, "Show a profile")
             .returns::<wire::Profile>(), handlers::profile)
         .on(delete("/v1/cas/{ca}/profiles/{profile}", Action::DeleteProfile, "Delete a profile and its ACME bindings"),

@@ -3,8 +3,8 @@
 pub(crate) mod agreement;
 pub(crate) mod aliases;
 pub(crate) mod attributes;
+pub(crate) mod authority;
 pub(crate) mod certificate;
-pub(crate) mod extensions;
 pub(crate) mod inventory;
 pub(crate) mod jwt;
 pub(crate) mod key;

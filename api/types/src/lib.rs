@@ -5,7 +5,8 @@
 //! belong in plain comments.
 //!
 //! Requests reject unknown fields. Responses ignore unknown fields and read new enum values as
-//! `Unknown`, so that an older client works with a newer server.
+//! `Unknown`, so that an older client works with a newer server. Requests gain fields in new releases,
+//! so fill them with `..Default::default()`.
 
 #![forbid(unsafe_code)]
 
@@ -15,7 +16,8 @@ pub mod body;
 mod cluster;
 mod distinct;
 mod either;
-mod extended;
+#[cfg(feature = "openapi")]
+mod field_schemas;
 mod keys;
 mod page;
 mod problem;
@@ -30,14 +32,14 @@ pub use access::auth::*;
 pub use access::binding::*;
 pub use access::client_certificate::*;
 pub use access::grant::*;
-pub use access::issuer::*;
+pub use access::issuer::{Issuers, LoginIssuers, PutIssuer};
 pub use access::machine::*;
 pub use access::namespace::*;
 pub use access::policy::*;
 pub use access::token::*;
 pub use audit::log::*;
 pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
-pub use audit::sink::*;
+pub use audit::sink::{CreateSink, Sinks, UpdateSink};
 pub use audit::witness::*;
 pub use cluster::backup::{
     BackupStatus, ContinuousBackup, ForeignBackups, MakeBackup, Tombstone, TombstoneList,
@@ -60,20 +62,17 @@ pub use cluster::recovery_kit::{
     Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits,
 };
 pub use cluster::settings::{
-    AllSettingsPatch, AwsSettings, BackupBeforeUsePatch, KmipSettings, KmipSettingsPatch,
-    MoreSettings, PlaintextExportPatch, PreferredZonePatch, ServeOnPatch, Settings, SettingsBody,
-    SettingsPatch, SettingsRequest,
+    AwsSettings, KmipSettings, KmipSettingsPatch, Settings, SettingsPatch,
 };
 pub use cluster::succession::{Succession, SuccessionCause};
 pub use cluster::{
     ClusterStatus, KeyToRotate, Snapshot, SnapshotProgress, Survives, TransferLeader,
 };
-pub use extended::{Extended, Extension};
 pub use keys::agreement::*;
 pub use keys::aliases::*;
 pub use keys::attributes::*;
+pub use keys::authority::{CreateCa, PutProfile, RollOverCa};
 pub use keys::certificate::*;
-pub use keys::extensions::*;
 pub use keys::inventory::*;
 pub use keys::jwt::*;
 pub use keys::key::{
@@ -81,9 +80,7 @@ pub use keys::key::{
     UpdateKey, Version, VersionState, Versions,
 };
 pub use keys::lifecycle::*;
-pub use keys::link::{
-    CaLink, DeviceClaims, KeyLink, LinkConsent, LinkKey, LinkSource, LinkVersion,
-};
+pub use keys::link::{DeviceClaims, KeyLink, LinkConsent, LinkKey, LinkSource, LinkVersion};
 pub use keys::migration::*;
 pub use keys::operation::{
     Answer, Ciphertext, DataKey, DataKeyRequest, Decrypt, DryRun, Encrypt, Input, Items, Outcome,
@@ -142,3 +139,7 @@ pub const PROBLEM_JSON: &str = "application/problem+json";
 
 /// The id that the cluster assigned to a node. Ids are never reused.
 pub type NodeId = u64;
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,7 +1,7 @@
-//! Requests and responses whose secrets can be encrypted (sealed) to a recipient's public key.
+//! Responses whose secrets can be encrypted (sealed) to a recipient's public key.
 //!
-//! The server uses these types. A client that sends no `recipient` can use the types with the same
-//! names in the crate root.
+//! The server writes these types. A client reads [`Sealed`] if it sent a `recipient`, and otherwise the
+//! types with the same names in the crate root.
 //!
 //! Sealing protects against an intermediary that reads the traffic, but not one that modifies it.
 //! Such an intermediary can replace the recipient key, and HPKE base mode does not authenticate the
@@ -11,65 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub use model_types::sealing_info;
 
-use crate::{Bytes64, Scheme, SecretBase64};
-
-/// A ciphertext to decrypt.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Decrypt {
-    /// A ciphertext in Vault's form `vault:v1:...` is accepted too.
-    #[serde(deserialize_with = "Bytes64::deserialize_ciphertext")]
-    pub ciphertext: Bytes64,
-    /// The additional authenticated data that the value was encrypted with.
-    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
-    pub aad: Bytes64,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
-    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recipient: Option<Bytes64>,
-    /// The padding scheme, for RSA keys only. Defaults to `rsa-oaep-sha256`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scheme: Option<Scheme>,
-    /// The key version, for RSA keys only. By default, all usable versions are tried, newest first.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<u32>,
-    /// Allows the operation even if the key or version is marked as compromised.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub accept_compromised: bool,
-}
-
-/// A data key to create.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct DataKeyRequest {
-    /// The length of the data key in bits: 128, 192, 256 or 512.
-    pub bits: u32,
-    /// Additional authenticated data. Decryption needs the same bytes.
-    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
-    pub aad: Bytes64,
-    /// If true, the response contains only the encrypted data key, and omits its plaintext.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub wrapped_only: bool,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
-    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recipient: Option<Bytes64>,
-}
-
-/// A request for random bytes.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct RandomRequest {
-    /// The number of random bytes, from 1 to 65,536.
-    pub bytes: u32,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
-    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recipient: Option<Bytes64>,
-}
+use crate::{Bytes64, SecretBase64};
 
 /// A decrypted value. It is returned in `plaintext`, or encrypted in `sealed` if the request
 /// supplied a recipient's public key.

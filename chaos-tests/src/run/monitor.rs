@@ -44,8 +44,9 @@ pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
 /// Sets `serve_on` as soon as the cluster supports it, which may be only after an upgrade.
 async fn serve_on_any_node(run: Arc<RunState>) {
     let client = &run.cluster.client;
-    let others = SettingsPatch::default();
-    while client.update_settings_with(&others, ServeOn::Any.into()).await.is_err() {
+    let patch =
+        SettingsPatch { serve_on: wire::Patch::Set(ServeOn::Any), ..SettingsPatch::default() };
+    while client.update_settings(&patch).await.is_err() {
         sleep(SECOND).await;
     }
 }

@@ -4,6 +4,7 @@
 //! A node creates and encrypts the backup; this crate cannot decrypt it. `backup verify` and
 //! `backup drill` need the storage layer, so the `node` crate implements them.
 
+use std::ffi::OsStr;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +15,8 @@ use crypto::sign::OperatorKey;
 use crypto::signed::{SignedStatement, TOMBSTONES};
 use indicatif::ProgressBar;
 use model_types::ClusterId;
+use model_types::limits::BACKUP_FILE_NAME_MAX;
+use model_types::text::is_plain_line;
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
@@ -156,10 +159,11 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     let spinner = ProgressBar::new_spinner().with_message("the node is writing a snapshot");
     spinner.enable_steady_tick(Duration::from_millis(200));
     let request = MakeBackup { recipients };
-    let download = match options.out.file_name().filter(|name| *name != STDIO_PATH) {
-        Some(name) => client.backup_named(&request, &name.to_string_lossy()).await,
-        None => client.backup(&request).await,
-    };
+    let file = options.out.file_name().filter(|name| *name != STDIO_PATH);
+    let file = file.map(OsStr::to_string_lossy);
+    // The cluster rejects other names, and the backup matters more than its name.
+    let file = file.filter(|name| name.len() <= BACKUP_FILE_NAME_MAX && is_plain_line(name));
+    let download = client.backup(&request, file.as_deref()).await;
     spinner.finish_and_clear();
     let mut download = download?;
     let node = crate::admin::node::responder(download.head());

@@ -216,8 +216,7 @@ async fn prepare(bench: &Bench, client: &Client) -> Result<Workload, CliError> {
     let item = || Encrypt {
         plaintext: SecretBase64::from(vec![7; bench.size]),
         aad: Bytes64::default(),
-        scheme: None,
-        version: None,
+        ..Encrypt::default()
     };
     Ok(Workload::Same(match bench.operation {
         Operation::Encrypt => Request::usage(format!("/v1/keys/{key}/encrypt")).json(&item())?,

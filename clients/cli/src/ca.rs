@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::{Subcommand, ValueHint};
 use wire::{
-    Algorithm, CertificateAuthorities, CertificateAuthority, CreateCa, KeepSubject, RollOverCa,
+    Algorithm, CertificateAuthorities, CertificateAuthority, CreateCa, RollOverCa,
     SetCaCertificate, Span,
 };
 
@@ -113,10 +113,10 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     let client = global.client()?;
     match command {
         Command::Create { name, subject, algorithm, ttl, parent, external, link } => {
-            let body = CreateCa { name, subject, algorithm, ttl, parent, external };
+            let body = CreateCa { name, subject, algorithm, ttl, parent, external, link: None };
             let created = match link.sign(&client, global, &key_name(&body.name)).await? {
                 Some(SignedLink { source, client, signers }) => client
-                    .create_linked_ca(&body, source)
+                    .create_ca(&CreateCa { link: Some(source), ..body })
                     .await
                     .inspect_err(|error| signers.advise(error))?,
                 None => client.create_ca(&body).await?,
@@ -153,14 +153,13 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             global.show(&client.ca_csr(&ca).await?, |request| request.csr.clone())
         }
         Command::Rollover { ca, ttl, keep_subject, link } => {
-            let body = RollOverCa { ttl };
-            let keep_subject = KeepSubject(keep_subject);
+            let body = RollOverCa { ttl, keep_subject, link: None };
             let changed = match link.sign(&client, global, &key_name(&ca)).await? {
                 Some(SignedLink { source, client, signers }) => client
-                    .roll_over_linked_ca(&ca, &body, keep_subject, source)
+                    .roll_over_ca(&ca, &RollOverCa { link: Some(source), ..body })
                     .await
                     .inspect_err(|error| signers.advise(error))?,
-                None => client.roll_over_ca_with(&ca, &body, keep_subject).await?,
+                None => client.roll_over_ca(&ca, &body).await?,
             };
             if changed.parent.is_none() && !changed.external {
                 let when = if changed.backed_up == Some(false) {

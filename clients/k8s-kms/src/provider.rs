@@ -81,7 +81,7 @@ impl Provider {
         // Read this first, because a concurrent call may rightly see a newer version than this one.
         let newest = self.state().newest_version;
         let plaintext = request.plaintext.into();
-        let item = Encrypt { plaintext, aad: Bytes64(AAD.to_vec()), scheme: None, version: None };
+        let item = Encrypt { plaintext, aad: Bytes64(AAD.to_vec()), ..Encrypt::default() };
         let encrypted = self.client(&request.uid, deadline).encrypt(&self.key, &item).await?;
         let key = encrypted.key;
         let primary = encrypted.version;

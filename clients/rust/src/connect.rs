@@ -45,7 +45,6 @@ pub struct Client {
     pub(crate) headers: HeaderMap,
     pub(crate) namespace: Option<Arc<str>>,
     pub(crate) reason: Option<Arc<str>>,
-    pub(crate) context: wire::DerivationContext,
     pub(crate) deadline: Duration,
     pub(crate) attempt_timeout: Duration,
 }
@@ -170,13 +169,6 @@ impl Client {
         self.namespace.as_deref()
     }
 
-    /// Returns a client that sends this context when it encrypts, decrypts, re-encrypts or creates a data key.
-    /// Derived keys require a context, and other keys reject it.
-    #[must_use]
-    pub fn with_context(&self, context: &[u8]) -> Self {
-        Self { context: wire::DerivationContext(context.to_vec().into()), ..self.clone() }
-    }
-
     /// Returns a client that gives this reason for its changes and exports. Approvers see it,
     /// and the audit log records it as plain text.
     #[must_use]
@@ -292,7 +284,6 @@ impl Builder {
             headers,
             namespace: None,
             reason: None,
-            context: wire::DerivationContext::default(),
             deadline: self.deadline,
             attempt_timeout: self.attempt_timeout,
         })

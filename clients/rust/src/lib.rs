@@ -13,7 +13,7 @@
 //!
 //! let aad = Bytes64(b"order 17".to_vec());
 //! let plaintext = b"4111 1111 1111 1111".to_vec().into();
-//! let item = Encrypt { plaintext, aad: aad.clone(), scheme: None, version: None };
+//! let item = Encrypt { plaintext, aad: aad.clone(), ..Encrypt::default() };
 //! let ciphertext = client.encrypt("orders", &item).await?.ciphertext;
 //!
 //! let item = Decrypt { ciphertext, aad, ..Decrypt::default() };
@@ -35,7 +35,8 @@
 //! # Calls
 //!
 //! [`Client`] has one method per API endpoint. Requests and responses are the types of [`wire`],
-//! whose fields match the JSON. A batch returns one `Result` per item. [`Client::call`] sends any
+//! whose fields match the JSON. Requests gain fields in new releases, so fill them with
+//! `..Default::default()`. A batch returns one `Result` per item. [`Client::call`] sends any
 //! [`Request`] and also returns the response headers, such as the `ETag`. So do the methods that
 //! accept a `recipient`, because opening a sealed response requires the request id.
 //!

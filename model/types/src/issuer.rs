@@ -8,8 +8,10 @@ use crate::{Span, words};
 
 words! {
     /// The kind of credential that an issuer provides.
+    #[derive(Default)]
     IssuerKind {
         /// JSON Web Tokens, for example from an OpenID Connect provider.
+        #[default]
         Jwt = "jwt",
         /// Client certificates.
         Certificate = "certificate",

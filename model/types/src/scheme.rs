@@ -89,9 +89,11 @@ words! {
 
 words! {
     /// A block cipher mode for raw AES keys.
+    #[derive(Default)]
     CipherMode {
         Cbc = "cbc",
         Ctr = "ctr",
+        #[default]
         Gcm = "gcm",
         /// Allowed only if the cluster setting `kmip.ecb` is on.
         Ecb = "ecb",

@@ -5,24 +5,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Span, Time, Word};
 
-/// An access key to create for an AWS client. Give exactly one of `roles` and `principal`.
-/// For the kind `xks`, `roles` defaults to `user`.
+/// The part of `wire::CreateAccessKey` that nodes forward as one value. That type documents the fields.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateAccessKey {
     pub name: String,
-    /// Creates a machine with these roles in the namespace, as the access key's principal. The machine is
-    /// deleted with its last access key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roles: Option<Vec<TokenRole>>,
-    /// An existing machine, or the caller's own token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<String>,
-    /// How long the access key is valid, at most `3650d`. The default is unlimited, or `1h` with `session`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// Creates temporary credentials, which have a session token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub session: bool,
 }

@@ -8,44 +8,29 @@ use serde::{Deserialize, Serialize};
 pub use self::expiring::{CurrentCertificates, LoggedCertificate};
 use crate::{Span, Time, Word};
 
-/// A CA to create, together with its key.
+/// The part of `wire::CreateCa` that nodes forward as one value. That type documents the fields.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateCa {
     pub name: String,
-    /// The distinguished name, such as `CN=Example Root,O=Example`.
     pub subject: String,
-    /// An RSA, ECDSA or Ed25519 algorithm. Defaults to `ecdsa-p256`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub algorithm: Option<Algorithm>,
-    /// How long the CA's certificate is valid. Defaults to 10 years for a root and 5 for an
-    /// intermediate, and ends no later than the parent's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// The CA of this namespace that signs the new one. Without it, the new CA is a root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// If true, a CA outside the cluster signs the new one, which has no certificate until then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub external: bool,
 }
 
-/// A request to give a CA a new key.
+/// The part of `wire::RollOverCa` that nodes forward as one value. That type documents the fields.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RollOverCa {
-    /// How long the new certificate is valid. The default is the same as for a new CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
 }
-
-/// If true, the new key gets the CA's subject without its version as `serialNumber`. Java cannot tell
-/// the revocation lists of two such keys apart.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct KeepSubject(pub bool);
 
 /// The certificate that an external CA has issued for one of a CA's keys.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -130,30 +115,21 @@ pub struct CaCsr {
     pub version: u32,
 }
 
-/// Who may request which certificates. In a pattern, `*` matches one label or path segment, and `**`
-/// one or more.
+/// The part of `wire::PutProfile` that nodes forward as one value. That type documents the fields.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PutProfile {
-    /// Principals and groups, such as `token:<id>` or `group:corp/web`. No role can replace this list.
     #[serde(default)]
     pub requesters: Vec<String>,
-    /// Patterns of host names, such as `*.shop.example`.
     #[serde(default)]
     pub dns_names: Vec<String>,
-    /// Networks, such as `10.0.0.0/8`.
     #[serde(default)]
     pub ip_ranges: Vec<String>,
-    /// Patterns of URIs, such as `spiffe://prod/ns/shop/**`.
     #[serde(default)]
     pub uris: Vec<String>,
-    /// Whether a certificate may have a wildcard name.
     #[serde(default)]
     pub wildcards: bool,
-    /// Every certificate gets all of these.
     pub usages: Vec<CertificateUsage>,
-    /// The longest lifetime of a certificate, and the default.
     pub max_ttl: Span,
 }
 

@@ -4,8 +4,10 @@ use model_types::words;
 
 words! {
     /// The kind of credential that a login presents.
+    #[derive(Default)]
     LoginMethod {
         /// A JWT in the `jwt` field.
+        #[default]
         Jwt = "jwt",
         /// A Kubernetes service account token in the `jwt` field.
         Kubernetes = "kubernetes",
@@ -50,8 +52,10 @@ words! {
 
 words! {
     /// How audit records are delivered to a sink.
+    #[derive(Default)]
     SinkKind {
         /// JSON lines, written by every node.
+        #[default]
         File = "file",
         /// RFC 5424 over TCP or TLS.
         Syslog = "syslog",

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use gateway::requests::{CreateAccessKey, ListAccessKeys, RevokeAccessKey};
 use gateway::{CreatedAccessKey, Dispatcher, Services, XksOptions};
-use wire::{AccessKeyKind, Extended, SecretText, TokenRole, XksKeys};
+use wire::{AccessKeyKind, SecretText, TokenRole};
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -12,8 +12,8 @@ use crate::response::json::{self, HandlerResult};
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let Extended { base: Extended { base: mut new, extension: kind }, extension: XksKeys(keys) } =
-        call.json::<wire::CreateAccessKeyOfKind>()?;
+    let wire::CreateAccessKey { name, roles, principal, ttl, session, kind, keys } = call.json()?;
+    let mut new = values::CreateAccessKey { name, roles, principal, ttl, session };
     if kind == AccessKeyKind::Kms && keys.is_some() {
         return Err(ApiError::invalid("`keys` needs the `kind` xks"));
     }

@@ -12,8 +12,46 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.path_name("issuer")?;
-    let body: wire::Extended<wire::PutIssuer, wire::IssuerOptions> = call.json()?;
-    let request = PutIssuer { name, asked: Box::new(body.base), options: body.extension };
+    let wire::PutIssuer {
+        kind,
+        url,
+        jwks_url,
+        audiences,
+        keys,
+        refresh,
+        stale_for,
+        max_age,
+        algorithms,
+        subject,
+        groups,
+        mfa,
+        roots_pem,
+        trust_domain,
+        ca_pem,
+        review,
+        login,
+        options,
+    } = call.json()?;
+    let asked = Box::new(values::access::PutIssuer {
+        kind,
+        url,
+        jwks_url,
+        audiences,
+        keys,
+        refresh,
+        stale_for,
+        max_age,
+        algorithms,
+        subject,
+        groups,
+        mfa,
+        roots_pem,
+        trust_domain,
+        ca_pem,
+        review,
+        login,
+    });
+    let request = PutIssuer { name, asked, options };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
         Reply::put(&put, is_new)
     })

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use gateway::requests::{CreateToken, ListSeenTokens, ListTokens, RenewToken, RevokeToken};
 use gateway::{Dispatcher, Services};
-use wire::{Extended, TokenKind};
+use wire::TokenKind;
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -19,10 +19,8 @@ pub(crate) const LIST: &[Parameter] = &[
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let Extended { base: wire::CreateToken { name, ttl, roles, source, parent }, extension } =
-        new_token(&call)?;
-    let new =
-        gateway::access::CreateToken { name, ttl, roles, source, parent, renewable: extension.0 };
+    let wire::CreateToken { name, ttl, roles, source, parent, renewable } = new_token(&call)?;
+    let new = gateway::access::CreateToken { name, ttl, roles, source, parent, renewable };
     let request = CreateToken { new, is_confined: call.has_namespace() };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
         created_reply(&id.to_string(), &secret)
@@ -31,7 +29,7 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 
 /// Parses a request to create a bearer token. If it has a `parent` token but no `name`, the name
 /// defaults to `child`.
-fn new_token(call: &RestRequest) -> Result<Extended<wire::CreateToken, wire::Renewable>, ApiError> {
+fn new_token(call: &RestRequest) -> Result<wire::CreateToken, ApiError> {
     call.json().or_else(|error| {
         let fields = call.json::<serde_json::Map<String, serde_json::Value>>().ok();
         let named = fields

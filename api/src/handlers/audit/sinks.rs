@@ -3,7 +3,6 @@
 use axum::http::StatusCode;
 use gateway::requests::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};
 use gateway::{Dispatcher, Services};
-use wire::Extended;
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -11,7 +10,8 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let Extended { base: new, extension: transport } = call.json()?;
+    let wire::CreateSink { id, kind, options, filter, position, transport } = call.json()?;
+    let new = values::audit::CreateSink { id, kind, options, filter, position };
     let created = dispatcher.dispatch(&call.request, &CreateSink { new, transport }).await?;
     Reply::from_change(created, |sink| Ok(Reply::json(&sink)?.status(StatusCode::CREATED)))
 }
@@ -31,7 +31,8 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let Extended { base: patch, extension: transport } = call.json()?;
+    let wire::UpdateSink { options, filter, position, transport } = call.json()?;
+    let patch = values::audit::UpdateSink { options, filter, position };
     let update = UpdateSink { id: call.segment("id").into(), patch, transport };
     Reply::from_change(dispatcher.dispatch(&call.request, &update).await?, |sink| {
         Reply::json(&sink)

@@ -10,7 +10,7 @@ use model::{
 };
 use model_types::host::{CERTIFICATE_NAMES_MAX, canonical};
 use model_types::{Namespace, NodeName, Span};
-use wire::{Bytes64, Extended, Patch, ServeOn};
+use wire::{Bytes64, Patch, ServeOn};
 
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -85,13 +85,8 @@ fn to_response(
     })
 }
 
-fn settings_patch(
-    Extended { base, extension: backup }: &wire::SettingsBody<wire::SettingsPatch>,
-) -> Result<ClusterSettingsPatch, ApiError> {
-    let Extended { base, extension: zone } = base;
-    let Extended { base, extension: kmip } = base;
-    let Extended { base: Extended { base: body, extension: serve_on }, extension: export } = base;
-    if let Patch::Set(zone) = &zone.0
+fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, ApiError> {
+    if let Patch::Set(zone) = &body.preferred_zone
         && !zone.is_empty()
     {
         NodeName::new(zone)
@@ -126,14 +121,14 @@ fn settings_patch(
         .filter(|patch| *patch != KeySettingsPatch::default()),
         minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
-        preferred_zone: patched(&zone.0, String::new()),
-        backup_before_use: patched(&backup.0, false),
-        serve_on: patched(&serve_on.0, ServeOn::Leader),
+        preferred_zone: patched(&body.preferred_zone, String::new()),
+        backup_before_use: patched(&body.backup_before_use, false),
+        serve_on: patched(&body.serve_on, ServeOn::Leader),
         protocols: Some(ProtocolSettingsPatch {
-            plaintext_export: patched(&export.0, protocols.plaintext_export),
-            allows_ecb: patched(&kmip.ecb, protocols.allows_ecb),
+            plaintext_export: patched(&body.plaintext_export, protocols.plaintext_export),
+            allows_ecb: patched(&body.kmip.ecb, protocols.allows_ecb),
             processes_compromised: patched(
-                &kmip.process_compromised,
+                &body.kmip.process_compromised,
                 protocols.processes_compromised,
             ),
         })

@@ -11,12 +11,8 @@ use gateway::{
 use model_types::Version;
 use pipeline::Error;
 use serde::Serialize;
-use wire::recipient::{
-    DataKey, DataKeyRequest, Plaintext, PlaintextOrSealed, Random, RandomRequest,
-};
-use wire::{
-    AAD_MAX, Bytes64, Ciphertext, Extended, PLAINTEXT_MAX, RANDOM_MAX, SecretBase64, WithContext,
-};
+use wire::recipient::{DataKey, Plaintext, PlaintextOrSealed, Random};
+use wire::{AAD_MAX, Bytes64, Ciphertext, PLAINTEXT_MAX, RANDOM_MAX, SecretBase64};
 
 use crate::parse::batch::{BatchItems, ResponseForm};
 use crate::parse::request::RestRequest;
@@ -26,22 +22,20 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } =
-        BatchItems::read(&call, |item: WithContext<wire::Encrypt>, prefix| {
-            let Extended { base: item, extension: context } = item;
-            check_size(prefix, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
-            check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
-            let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
-            Ok(EncryptItem {
-                plaintext,
-                aad: item.aad.0,
-                context: context.0.0,
-                scheme: item.scheme,
-                version: item.version.map(Version),
-                allows_old_version: false,
-                oaep: None,
-            })
-        })?;
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Encrypt, prefix| {
+        check_size(prefix, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
+        check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
+        let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
+        Ok(EncryptItem {
+            plaintext,
+            aad: item.aad.0,
+            context: item.context.0,
+            scheme: item.scheme,
+            version: item.version.map(Version),
+            allows_old_version: false,
+            oaep: None,
+        })
+    })?;
     let results = dispatcher.dispatch(&call.request, &Encrypt { name, items }).await?;
     form.json(results, to_ciphertext, &call)
 }
@@ -51,35 +45,23 @@ pub(crate) async fn reencrypt(
     call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(
-        &call,
-        |item: Extended<WithContext<wire::Reencrypt>, wire::TargetContext>, prefix| {
-            let Extended {
-                base: Extended { base: item, extension: context },
-                extension: to_context,
-            } = item;
-            check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
-            check_size(
-                prefix,
-                "to_aad",
-                item.to_aad.as_ref().map_or(0, |aad| aad.0.len()),
-                AAD_MAX,
-            )?;
-            Ok(ReencryptItem {
-                to_scheme: None,
-                from: DecryptItem {
-                    aad: item.aad.0,
-                    context: context.0.0,
-                    accept_compromised: item.accept_compromised,
-                    ..to_decrypt(item.ciphertext, None)
-                },
-                to_key: item.to_key,
-                to_aad: item.to_aad.map(|aad| aad.0),
-                to_context: to_context.0.0,
-                to_version: None,
-            })
-        },
-    )?;
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Reencrypt, prefix| {
+        check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
+        check_size(prefix, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
+        Ok(ReencryptItem {
+            to_scheme: None,
+            from: DecryptItem {
+                aad: item.aad.0,
+                context: item.context.0,
+                accept_compromised: item.accept_compromised,
+                ..to_decrypt(item.ciphertext, None)
+            },
+            to_key: item.to_key,
+            to_aad: item.to_aad.map(|aad| aad.0),
+            to_context: item.to_context.0,
+            to_version: None,
+        })
+    })?;
     let results = dispatcher.dispatch(&call.request, &Reencrypt { name, items }).await?;
     form.json(results, to_ciphertext, &call)
 }
@@ -106,19 +88,17 @@ type DecryptItems = (Vec<DecryptItem>, Vec<Option<Recipient>>, ResponseForm);
 
 fn parse_decrypt_items(call: &RestRequest) -> Result<DecryptItems, ApiError> {
     let mut recipients = Vec::new();
-    let BatchItems { items, form } =
-        BatchItems::read(call, |item: WithContext<wire::recipient::Decrypt>, prefix| {
-            let Extended { base: item, extension: context } = item;
-            check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
-            recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, prefix)?);
-            Ok(DecryptItem {
-                aad: item.aad.0,
-                context: context.0.0,
-                scheme: item.scheme,
-                accept_compromised: item.accept_compromised,
-                ..to_decrypt(item.ciphertext, item.version)
-            })
-        })?;
+    let BatchItems { items, form } = BatchItems::read(call, |item: wire::Decrypt, prefix| {
+        check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
+        recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, prefix)?);
+        Ok(DecryptItem {
+            aad: item.aad.0,
+            context: item.context.0,
+            scheme: item.scheme,
+            accept_compromised: item.accept_compromised,
+            ..to_decrypt(item.ciphertext, item.version)
+        })
+    })?;
     Ok((items, recipients, form))
 }
 
@@ -149,7 +129,7 @@ fn render_plaintexts(
 
 pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let WithContext::<DataKeyRequest> { base: body, extension: context } = call.json()?;
+    let body: wire::DataKeyRequest = call.json()?;
     check_size("", "aad", body.aad.0.len(), AAD_MAX)?;
     let recipient = recipient(body.recipient.as_ref(), &body.aad.0, "")?;
     let bits = u16::try_from(body.bits).map_err(|_| {
@@ -164,7 +144,7 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
         name,
         bits,
         aad,
-        context: context.0.0,
+        context: body.context.0,
         recipient,
         wrapped_only,
     };
@@ -201,7 +181,7 @@ pub(crate) async fn data_key_pair(
 }
 
 pub(crate) async fn random(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let body: RandomRequest = call.json()?;
+    let body: wire::RandomRequest = call.json()?;
     if !(1..=RANDOM_MAX).contains(&body.bytes) {
         let bytes = body.bytes;
         return Err(ApiError::invalid(format!(

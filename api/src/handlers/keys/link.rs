@@ -48,8 +48,10 @@ fn new_key(call: &RestRequest) -> Result<NewLinkedKey, ApiError> {
 }
 
 /// Parses the optional `link` of a request that gives a CA a key.
-pub(crate) fn ca_source(link: wire::CaLink) -> Result<Option<Box<LinkSource>>, ApiError> {
-    Ok(link.0.map(source).transpose()?.map(Box::new))
+pub(crate) fn ca_source(
+    link: Option<wire::LinkSource>,
+) -> Result<Option<Box<LinkSource>>, ApiError> {
+    Ok(link.map(source).transpose()?.map(Box::new))
 }
 
 fn source(link: wire::LinkSource) -> Result<LinkSource, ApiError> {

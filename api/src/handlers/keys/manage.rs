@@ -53,13 +53,11 @@ pub(crate) const LIST: &[Parameter] =
     &[pagination::SIZE, pagination::TOKEN, STATE, ALGORITHM, LABEL, OWNER, ORDER];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let wire::Extended {
-        base: wire::Extended { base: mut body, extension: derivation },
-        extension: wire::PublicKeyPem(pem),
-    } = call.json()?;
+    let mut body: wire::CreateKey = call.json()?;
+    let pem = body.public_key.take();
     let public_key =
         pem.map(|pem| read_public_key(&pem, &mut body)).transpose()?.unwrap_or_default();
-    let new = new_key(body, derivation, public_key)?;
+    let new = new_key(body, public_key)?;
     Ok(change_reply(dispatcher.dispatch(&call.request, &CreateKey { new }).await)?
         .status(StatusCode::CREATED))
 }
@@ -78,11 +76,7 @@ fn read_public_key(pem: &str, body: &mut wire::CreateKey) -> Result<Vec<u8>, Api
     Ok(spki)
 }
 
-fn new_key(
-    body: wire::CreateKey,
-    derivation: wire::KeyDerivation,
-    public_key: Vec<u8>,
-) -> Result<NewKey, ApiError> {
+fn new_key(body: wire::CreateKey, public_key: Vec<u8>) -> Result<NewKey, ApiError> {
     if body.origin == Some(wire::Origin::Linked) {
         return Err(ApiError::invalid(
             "`origin` must not be linked here: use `strongroom key link`, or the operation `link_key`",
@@ -113,7 +107,7 @@ fn new_key(
             protection: body.protection.unwrap_or(defaults.traits.protection),
             origin: body.origin.unwrap_or(defaults.traits.origin),
             is_kmip_object: false,
-            derivation,
+            derivation: body.derivation,
         },
         public_key,
         deletion_protection: body.deletion_protection.unwrap_or(defaults.deletion_protection),
@@ -309,7 +303,7 @@ mod tests {
     fn a_linked_key_cannot_be_created_without_a_link() {
         let create = |origin| {
             let body = wire::CreateKey { name: "a".into(), origin, ..wire::CreateKey::default() };
-            new_key(body, wire::KeyDerivation::None, Vec::new())
+            new_key(body, Vec::new())
         };
         assert!(create(Some(wire::Origin::External)).is_ok());
         assert!(create(Some(wire::Origin::Linked)).is_err());

@@ -15,8 +15,7 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let wire::Extended { base, extension: wire::RawVersion(version) } = call.json()?;
-    let wire::RawEncrypt { plaintext, mode, padding, iv, aad } = base;
+    let wire::RawEncrypt { plaintext, mode, padding, iv, aad, version } = call.json()?;
     let plaintext = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
     let request = RawEncrypt {
         name,

@@ -35,31 +35,22 @@ pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn verify(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(
-        &call,
-        |item: wire::WithSalt<wire::Verify>, prefix| {
-            let wire::Extended { base: item, extension } = item;
-            let wire::Verify { message, digest, scheme, encoding, context, .. } = item;
-            let signature = alphabet(encoding).decode(&item.signature).map_err(|_| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Verify, prefix| {
+        let wire::Verify { message, digest, scheme, encoding, context, salt_length, .. } = item;
+        let signature = alphabet(encoding).decode(&item.signature).map_err(|_| {
             ApiError::malformed(format!(
                 "`{prefix}signature` must be standard base64 or, for `jws`, base64url without padding"
             ))
         })?;
-            Ok(VerifyItem {
-                signed: to_sign_item(
-                    wire::Extended {
-                        base: wire::Sign { message, digest, scheme, encoding, context }
-                            .with_version(None),
-                        extension,
-                    },
-                    prefix,
-                )?,
-                signature,
-                version: item.version.map(Version),
-                accept_compromised: item.accept_compromised,
-            })
-        },
-    )?;
+        let signed =
+            wire::Sign { message, digest, scheme, encoding, context, version: None, salt_length };
+        Ok(VerifyItem {
+            signed: to_sign_item(signed, prefix)?,
+            signature,
+            version: item.version.map(Version),
+            accept_compromised: item.accept_compromised,
+        })
+    })?;
     form.json(
         dispatcher.dispatch(&call.request, &Verify { name, items }).await?,
         to_verification,
@@ -67,11 +58,7 @@ pub(crate) async fn verify(dispatcher: Dispatcher<Services>, call: RestRequest) 
     )
 }
 
-fn to_sign_item(
-    item: wire::WithSalt<wire::SignRequest>,
-    prefix: &str,
-) -> Result<SignItem, ApiError> {
-    let wire::Extended { base: item, extension: salt } = item;
+fn to_sign_item(item: wire::Sign, prefix: &str) -> Result<SignItem, ApiError> {
     let input = match (item.message, item.digest) {
         (Some(message), None) => {
             check_size(prefix, "message", message.0.len(), PLAINTEXT_MAX)?;
@@ -89,7 +76,7 @@ fn to_sign_item(
         scheme: item.scheme,
         encoding: item.encoding,
         context: item.context.0,
-        salt_length: salt.0,
+        salt_length: item.salt_length,
         version: item.version.map(Version),
         hash: None,
     })

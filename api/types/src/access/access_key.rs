@@ -2,27 +2,36 @@
 
 pub use model_types::AccessKeyKind;
 use serde::{Deserialize, Serialize};
-pub use values::{AccessKey, CreateAccessKey};
+pub use values::AccessKey;
 
-use crate::{Extended, Extension, SecretText, Time};
+use crate::{SecretText, Span, Time, TokenRole};
 
-impl Extension for AccessKeyKind {
-    const FIELD: &'static str = "kind";
-}
-
-/// The only keys that an `xks` access key may use, by name or id. Names are resolved to ids at once.
-/// By default, it may use every key that its principal may.
+/// An access key to create for an AWS client. Give exactly one of `roles` and `principal`.
+/// For the kind `xks`, `roles` defaults to `user`.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
+#[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct XksKeys(pub Option<Vec<String>>);
-
-impl Extension for XksKeys {
-    const FIELD: &'static str = "keys";
+pub struct CreateAccessKey {
+    pub name: String,
+    /// Creates a machine with these roles in the namespace, as the access key's principal. The machine is
+    /// deleted with its last access key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roles: Option<Vec<TokenRole>>,
+    /// An existing machine, or the caller's own token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub principal: Option<String>,
+    /// How long the access key is valid, at most `3650d`. The default is unlimited, or `1h` with `session`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Span>,
+    /// Creates temporary credentials, which have a session token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub session: bool,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub kind: AccessKeyKind,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::XksKeys))]
+    pub keys: Option<Vec<String>>,
 }
-
-/// [`CreateAccessKey`] with the fields `kind` and `keys`.
-pub type CreateAccessKeyOfKind = Extended<Extended<CreateAccessKey, AccessKeyKind>, XksKeys>;
 
 /// A new access key. Its secrets cannot be retrieved again.
 #[derive(Debug, Deserialize, Serialize)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bytes64, LoginMethod, SecretText, Span, Time};
 
 /// A credential to exchange for a session.
-#[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Login {
@@ -70,7 +70,7 @@ pub struct Permissions {
 
 /// Ids such as `token:<id>`, `machine:<id>` or `certificate:<id>`, or names to search for, such as `ci`
 /// or `token:ci`.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Principals {

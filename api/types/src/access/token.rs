@@ -25,17 +25,9 @@ pub struct CreateToken {
     pub source: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<TokenParent>,
-}
-
-/// Whether the token may renew itself, so that it stays valid for as long as its holder does so. It
-/// must have a `ttl`.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Renewable(pub bool);
-
-impl crate::Extension for Renewable {
-    const FIELD: &'static str = "renewable";
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::Renewable))]
+    pub renewable: bool,
 }
 
 fn span_or_never<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Span>, D::Error> {

@@ -54,7 +54,7 @@ pub struct NodeAudit {
 
 /// A request to compute the keyed hash (tag) of a string. Audit records store such hashes in place
 /// of text that callers supplied.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AuditText {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bytes64, MemberRole, Span, Time, Word};
 
 /// A join token to create, and which nodes may use it.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateJoinToken {
@@ -75,7 +75,7 @@ pub struct JoinTokenStatus {
 }
 
 /// An operator-signed grant that lets nodes with a join token join without individual approval.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GrantJoins {

@@ -54,7 +54,7 @@ pub struct Escrow {
 }
 
 /// An operator-signed request to register (pin) a recovery kit.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PinRecoveryKit {

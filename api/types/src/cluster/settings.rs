@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AuditSettings, AuditSettingsPatch, Bytes64, Extended, Extension, Minting, Patch,
-    PlaintextExport, ServeOn, Span,
+    AuditSettings, AuditSettingsPatch, Bytes64, Minting, Patch, PlaintextExport, ServeOn, Span,
 };
 
 /// The settings that all members share.
@@ -176,27 +175,20 @@ pub struct SettingsPatch {
     /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signatures: Option<Bytes64>,
-}
-
-/// Which nodes unwrap keys and compute cryptographic operations. `null` restores the default,
-/// `leader`.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<ServeOn>))]
-pub struct ServeOnPatch(pub Patch<ServeOn>);
-
-impl Extension for ServeOnPatch {
-    const FIELD: &'static str = "serve_on";
-}
-
-/// Whether new keys may have `export: plaintext`. `null` restores the default, `allowed`.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<PlaintextExport>))]
-pub struct PlaintextExportPatch(pub Patch<PlaintextExport>);
-
-impl Extension for PlaintextExportPatch {
-    const FIELD: &'static str = "plaintext_export";
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::ServeOnPatch))]
+    pub serve_on: Patch<ServeOn>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::PlaintextExportPatch))]
+    pub plaintext_export: Patch<PlaintextExport>,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub kmip: KmipSettingsPatch,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::PreferredZonePatch))]
+    pub preferred_zone: Patch<String>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::BackupBeforeUsePatch))]
+    pub backup_before_use: Patch<bool>,
 }
 
 /// A merge patch for the settings for KMIP clients.
@@ -212,79 +204,4 @@ pub struct KmipSettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub process_compromised: Patch<bool>,
-}
-
-impl Extension for KmipSettingsPatch {
-    const FIELD: &'static str = "kmip";
-}
-
-/// The zone to which the leadership returns when a voter there is healthy. `null` or an empty name
-/// removes the preference.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<String>))]
-pub struct PreferredZonePatch(pub Patch<String>);
-
-impl Extension for PreferredZonePatch {
-    const FIELD: &'static str = "preferred_zone";
-}
-
-/// Whether new key material is unusable until it is in a backup that a recovery kit opens. Turning
-/// this on needs a shared backup destination and a recovery kit. `null` turns it off.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<bool>))]
-pub struct BackupBeforeUsePatch(pub Patch<bool>);
-
-impl Extension for BackupBeforeUsePatch {
-    const FIELD: &'static str = "backup_before_use";
-}
-
-/// The whole body of a request that changes settings. `T` is a [`SettingsPatch`].
-pub type SettingsBody<T> = Extended<SettingsRequest<T>, BackupBeforeUsePatch>;
-
-/// The part of a [`SettingsBody`] with the settings of release 0.4.
-pub type SettingsRequest<T> = Extended<AllSettingsPatch<T>, PreferredZonePatch>;
-
-/// The part of a [`SettingsRequest`] with the settings of release 0.3.
-pub type AllSettingsPatch<T> =
-    Extended<Extended<Extended<T, ServeOnPatch>, PlaintextExportPatch>, KmipSettingsPatch>;
-
-/// The settings that were added after [`SettingsPatch`] was released. Start from the default value,
-/// because more fields may follow.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
-#[non_exhaustive]
-pub struct MoreSettings {
-    pub serve_on: Patch<ServeOn>,
-    pub plaintext_export: Patch<PlaintextExport>,
-    pub kmip: KmipSettingsPatch,
-    pub preferred_zone: Patch<String>,
-    pub backup_before_use: Patch<bool>,
-}
-
-impl MoreSettings {
-    /// Combines these settings with the released ones into one request body.
-    pub fn into_body<T>(self, base: T) -> SettingsBody<T> {
-        let extension = BackupBeforeUsePatch(self.backup_before_use.clone());
-        Extended { base: self.into_request(base), extension }
-    }
-
-    /// Like [`Self::into_body`], but without `backup_before_use`.
-    pub fn into_request<T>(self, base: T) -> SettingsRequest<T> {
-        let extension = PreferredZonePatch(self.preferred_zone.clone());
-        Extended { base: self.extend(base), extension }
-    }
-
-    /// Like [`Self::into_request`], but without `preferred_zone`.
-    pub fn extend<T>(self, base: T) -> AllSettingsPatch<T> {
-        let base = Extended { base, extension: ServeOnPatch(self.serve_on) };
-        let base = Extended { base, extension: PlaintextExportPatch(self.plaintext_export) };
-        Extended { base, extension: self.kmip }
-    }
-}
-
-impl From<ServeOn> for MoreSettings {
-    fn from(serve_on: ServeOn) -> Self {
-        Self { serve_on: Patch::Set(serve_on), ..Self::default() }
-    }
 }

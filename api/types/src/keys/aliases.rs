@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub use values::Alias;
 
 /// The key that an alias should refer to.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PutAlias {

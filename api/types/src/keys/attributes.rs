@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bytes64, Export, LinkKind};
 
 /// A named value. It has either `value` or `binary`. A name can occur more than once.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Attribute {

@@ -42,7 +42,7 @@ pub struct CertificateRequest {
 }
 
 /// The parameters of a self-signed certificate for the key's primary version.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SelfSigned {
@@ -76,12 +76,4 @@ pub struct Certificates {
     /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
-}
-
-impl crate::Extension for crate::ProfileSubject {
-    const FIELD: &'static str = "subject";
-}
-
-impl crate::Extension for crate::KeepSubject {
-    const FIELD: &'static str = "keep_subject";
 }

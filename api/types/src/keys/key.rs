@@ -191,7 +191,7 @@ pub struct Rotation {
 }
 
 /// An automatic rotation schedule. The first rotation is due one `period` from now.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotationRequest {
@@ -285,6 +285,11 @@ pub struct CreateKey {
     /// Destroying the key or a version requires `force` if it was used within this period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub derivation: KeyDerivation,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::PublicKeyPem))]
+    pub public_key: Option<String>,
 }
 
 /// A merge patch (RFC 7396): an absent field keeps its value, `null` clears it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Bytes64, Extension, Limits, Span, Time, distinct};
+use crate::{Bytes64, Limits, Span, Time, distinct};
 
 /// An existing RSA or ECDSA private key in a signing token. Give either `object` or `object_id`.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -28,7 +28,7 @@ pub struct LinkSource {
 }
 
 /// The operators' consent to link a private key again.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LinkConsent {
@@ -79,21 +79,6 @@ pub struct LinkVersion {
     /// Adds and publishes the version without making it the primary version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stage: bool,
-}
-
-/// The field `link` of a request that gives a CA a key. Without it, the cluster generates the key.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(from = "LinkSource")]
-pub struct CaLink(pub Option<LinkSource>);
-
-impl From<LinkSource> for CaLink {
-    fn from(source: LinkSource) -> Self {
-        Self(Some(source))
-    }
-}
-
-impl Extension for CaLink {
-    const FIELD: &'static str = "link";
 }
 
 /// Where the private key of a linked version is. No backup of the cluster contains that key.
@@ -154,30 +139,5 @@ impl std::fmt::Display for DeviceClaims {
             }
         }
         if separator.is_empty() { f.write_str("none") } else { Ok(()) }
-    }
-}
-
-/// Gives `link` the same schema in every request, so that generated clients have one type for it.
-#[cfg(feature = "openapi")]
-mod schema {
-    use utoipa::openapi::{RefOr, Schema};
-    use utoipa::{PartialSchema, ToSchema};
-
-    use super::{CaLink, LinkSource};
-
-    impl PartialSchema for CaLink {
-        fn schema() -> RefOr<Schema> {
-            LinkSource::schema()
-        }
-    }
-
-    impl ToSchema for CaLink {
-        fn name() -> std::borrow::Cow<'static, str> {
-            LinkSource::name()
-        }
-
-        fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
-            LinkSource::schemas(schemas);
-        }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{Deserialize, Deserializer, IgnoredAny, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize as DeriveDeserialize, Serialize};
 
 use crate::either::{Either, named_or_fields};
@@ -68,10 +68,22 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for ItemsVisitor<T> {
     }
 }
 
+/// A batch item that must be a JSON object. serde would also accept an array as a struct.
+struct Object<T>(T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let item = values::optional_object(deserializer)?;
+        item.map(Self).ok_or_else(|| D::Error::custom("expected an object"))
+    }
+}
+
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Input<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(match named_or_fields(deserializer, "batch")? {
-            Either::Named(Items(batch)) => Self::Batch { batch },
+            Either::Named(Items::<Object<T>>(items)) => {
+                Self::Batch { batch: items.into_iter().map(|Object(item)| item).collect() }
+            }
             Either::Fields(item) => Self::One(item),
         })
     }
@@ -129,6 +141,9 @@ pub struct Encrypt {
     /// The key version to use, for `aes-256-siv` keys only. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::DerivationContext))]
+    pub context: Bytes64,
 }
 
 /// A ciphertext to decrypt.
@@ -136,15 +151,28 @@ pub struct Encrypt {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Decrypt {
+    /// A ciphertext in Vault's form `vault:v1:...` is accepted too.
+    #[serde(deserialize_with = "Bytes64::deserialize_ciphertext")]
     pub ciphertext: Bytes64,
+    /// The additional authenticated data that the value was encrypted with.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipient: Option<Bytes64>,
+    /// The padding scheme, for RSA keys only. Defaults to `rsa-oaep-sha256`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
+    /// The key version, for RSA keys only. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::DerivationContext))]
+    pub context: Bytes64,
 }
 
 /// A ciphertext to decrypt and encrypt again, without returning the plaintext.
@@ -167,6 +195,12 @@ pub struct Reencrypt {
     /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::DerivationContext))]
+    pub context: Bytes64,
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::TargetContext))]
+    pub to_context: Bytes64,
 }
 
 /// An encrypted value. The ciphertext identifies its key and version, so you do not need to store
@@ -198,17 +232,25 @@ pub struct Plaintext {
 }
 
 /// A data key to create.
-#[derive(Clone, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyRequest {
     /// The length of the data key in bits: 128, 192, 256 or 512.
     pub bits: u32,
+    /// Additional authenticated data. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
     /// If true, the response contains only the encrypted data key, and omits its plaintext.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipient: Option<Bytes64>,
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::DerivationContext))]
+    pub context: Bytes64,
 }
 
 /// A data key. Store `ciphertext` with your data, and pass it to `decrypt` to recover the key.
@@ -224,12 +266,16 @@ pub struct DataKey {
 }
 
 /// A request for random bytes.
-#[derive(Clone, Copy, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RandomRequest {
     /// The number of random bytes, from 1 to 65,536.
     pub bytes: u32,
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipient: Option<Bytes64>,
 }
 
 /// Random bytes.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bytes64, CipherMode, Padding, SecretBase64};
 
 /// A value to encrypt with a raw AES key.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RawEncrypt {
@@ -20,6 +20,9 @@ pub struct RawEncrypt {
     /// Additional authenticated data, for `gcm` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aad: Option<Bytes64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::RawVersion))]
+    pub version: Option<u32>,
 }
 
 /// A raw ciphertext. It has no header, so store its IV and version with it.
@@ -36,7 +39,7 @@ pub struct RawCiphertext {
 }
 
 /// A raw ciphertext to decrypt, with the parameters that it was made with.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RawDecrypt {

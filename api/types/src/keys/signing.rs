@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{Algorithm, Encoding, HashAlgorithm, Scheme};
+use model_types::{Algorithm, Encoding, HashAlgorithm, SaltLength, Scheme};
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Word};
@@ -28,42 +28,13 @@ pub struct Sign {
     /// The context string for `ml-dsa` and `ed25519ph`, at most 255 bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub context: Bytes64,
-}
-
-impl Sign {
-    /// Selects the key version to sign with. `None` selects the primary version.
-    pub fn with_version(self, version: Option<u32>) -> SignRequest {
-        let Self { message, digest, scheme, encoding, context } = self;
-        SignRequest { message, digest, scheme, encoding, context, version }
-    }
-}
-
-/// What to sign: a `message` or its `digest`.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-#[non_exhaustive]
-#[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Sign))]
-pub struct SignRequest {
-    /// The message to sign, at most 64 KiB. For a larger message, send its `digest` instead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub message: Option<Bytes64>,
-    /// The message digest, computed with the scheme's hash function. Not supported by `ed25519` and
-    /// `ml-dsa`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub digest: Option<Bytes64>,
-    /// The signature scheme. The default depends on the key's algorithm.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scheme: Option<Scheme>,
-    /// The signature encoding. Defaults to `der` for ECDSA, otherwise `raw`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encoding: Option<Encoding>,
-    /// The context string for `ml-dsa` and `ed25519ph`, at most 255 bytes.
-    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
-    pub context: Bytes64,
     /// The key version to sign with, which must be allowed to sign. Defaults to the primary
     /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
+    #[serde(default, skip_serializing_if = "SaltLength::is_default")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::PssSalt))]
+    pub salt_length: SaltLength,
 }
 
 /// A signature.
@@ -106,6 +77,9 @@ pub struct Verify {
     /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
+    #[serde(default, skip_serializing_if = "SaltLength::is_default")]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::field_schemas::PssSalt))]
+    pub salt_length: SaltLength,
 }
 
 /// Whether a signature or a MAC is valid.
@@ -162,7 +136,7 @@ pub struct VerifyMac {
 }
 
 /// A message to hash.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HashRequest {

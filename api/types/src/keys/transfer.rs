@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bytes64, SecretBase64, Time, Word};
 
 /// A request to wrap either your own `key_material` or a `key` stored in the cluster.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Wrap {

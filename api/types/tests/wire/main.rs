@@ -2,8 +2,8 @@
 
 mod body;
 mod distinct;
-mod extended;
 mod jwt;
+mod options;
 mod problem;
 mod recipient;
 

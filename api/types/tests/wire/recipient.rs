@@ -1,8 +1,6 @@
-//! Tests the requests and responses that can have a recipient.
+//! Tests the responses that can be sealed to a recipient.
 
-use wire::recipient::{
-    DataKey, Decrypt, Plaintext, PlaintextOrSealed, Random, Sealed, sealing_info,
-};
+use wire::recipient::{DataKey, Plaintext, PlaintextOrSealed, Random, Sealed, sealing_info};
 use wire::{Bytes64, SecretBase64};
 
 #[test]
@@ -35,26 +33,4 @@ fn client_types_parse_server_responses() {
     let json = serde_json::to_string(&Random::Sealed(Bytes64(vec![1]))).unwrap();
     let read: Sealed = serde_json::from_str(&json).unwrap();
     assert_eq!(read.info("r", &[0; 32]), sealing_info("r", "", 0, &[0; 32]));
-}
-
-#[test]
-fn a_request_without_a_recipient_equals_the_plain_one() {
-    let ciphertext = Bytes64(vec![1]);
-    let aad = Bytes64(vec![2]);
-    let plain = wire::Decrypt {
-        ciphertext: ciphertext.clone(),
-        aad: aad.clone(),
-        ..wire::Decrypt::default()
-    };
-    let full = Decrypt {
-        ciphertext,
-        aad,
-        recipient: None,
-        scheme: None,
-        version: None,
-        accept_compromised: false,
-    };
-    let json = serde_json::to_string(&full).unwrap();
-    assert_eq!(json, serde_json::to_string(&plain).unwrap());
-    assert!(serde_json::from_str::<Decrypt>(&json).unwrap().recipient.is_none());
 }

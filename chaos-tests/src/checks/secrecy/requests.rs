@@ -43,7 +43,7 @@ pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) -> Op
     let request = Encrypt { plaintext: plaintext.to_vec().into(), ..Encrypt::default() };
     let ciphertext = client.encrypt(name, &request).await.ok()?.ciphertext;
     client.decrypt(name, &Decrypt { ciphertext, ..Decrypt::default() }).await.ok()?;
-    let request = DataKeyRequest { bits: 256, aad: Bytes64::default(), wrapped_only: false };
+    let request = DataKeyRequest { bits: 256, ..DataKeyRequest::default() };
     let data_key = client.data_key(name, &request).await.ok()?.plaintext?;
     Some(data_key.expose(<[u8]>::to_vec)).filter(|key| key.len() == 32)
 }
@@ -52,7 +52,7 @@ pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) -> Op
 pub(super) async fn decrypted_backup(client: &Client) -> Result<impl Read + use<>, CanaryError> {
     let identities = Identities::generate();
     let recipients = identities.recipients().iter().map(ToString::to_string).collect();
-    let mut download = client.backup(&MakeBackup { recipients }).await?;
+    let mut download = client.backup(&MakeBackup { recipients }, None).await?;
     let mut bytes = Vec::new();
     while let Some(chunk) = download.next().await? {
         bytes.extend_from_slice(&chunk);

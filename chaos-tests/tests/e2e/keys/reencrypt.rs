@@ -73,8 +73,7 @@ async fn encrypted_rows(cluster: &DevCluster) -> String {
     let item = |id: &u32| Encrypt {
         plaintext: id.to_be_bytes().to_vec().into(),
         aad: id.to_string().into_bytes().into(),
-        scheme: None,
-        version: None,
+        ..Encrypt::default()
     };
     let mut rows = String::from("\u{feff}");
     for ids in (1..=ROWS).collect::<Vec<_>>().chunks(wire::BATCH_MAX) {

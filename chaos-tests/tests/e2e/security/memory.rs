@@ -135,10 +135,8 @@ async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
     let follower = (leader + 1) % 3;
     let other = (leader + 2) % 3;
     let serve_on = async |nodes| {
-        client
-            .update_settings_with(&SettingsPatch::default(), wire::MoreSettings::from(nodes))
-            .await
-            .expect("set");
+        let patch = SettingsPatch { serve_on: wire::Patch::Set(nodes), ..SettingsPatch::default() };
+        client.update_settings(&patch).await.expect("set");
     };
     let load_key = async |cluster: &DevCluster| {
         serve_on(ServeOn::Any).await;

@@ -44,7 +44,7 @@ async fn no_secret_is_written_down() {
     for node in cluster.alive() {
         use_key(&cluster.direct(node), name, &plaintext).await;
     }
-    let request = DataKeyRequest { bits: 256, aad: Bytes64::default(), wrapped_only: false };
+    let request = DataKeyRequest { bits: 256, ..DataKeyRequest::default() };
     let data_key = client.data_key(name, &request).await.expect("a data key");
     let data_key = data_key.plaintext.expect("the plaintext was requested").expose(<[u8]>::to_vec);
     client.snapshot().await.expect("a snapshot, which is a file as well");
@@ -79,7 +79,7 @@ async fn metrics_contain_no_secrets() {
     let created = [client.create_key(&create).await.expect("created")];
     let plaintext = b"a plaintext that no metric may show".to_vec();
     use_key(&client, "k", &plaintext).await;
-    let request = DataKeyRequest { bits: 256, aad: Bytes64::default(), wrapped_only: false };
+    let request = DataKeyRequest { bits: 256, ..DataKeyRequest::default() };
     let data_key = client.data_key("k", &request).await.expect("a data key");
     let data_key = data_key.plaintext.expect("the plaintext was requested").expose(<[u8]>::to_vec);
     // A label must hold the route, and not the path that the caller sent.

@@ -57,13 +57,9 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     match command {
         Command::Create(Create { name, roles, no_role, principal, session, ttl, xks, keys }) => {
             let roles = (no_role || !roles.is_empty()).then_some(roles);
-            let body = CreateAccessKey { name, roles, principal, ttl, session };
-            let call = if xks {
-                client.create_xks_access_key(&body, keys)
-            } else {
-                client.create_access_key(&body)
-            };
-            global.show(&call.await?, page)
+            let kind = if xks { wire::AccessKeyKind::Xks } else { wire::AccessKeyKind::Kms };
+            let body = CreateAccessKey { name, roles, principal, ttl, session, kind, keys };
+            global.show(&client.create_access_key(&body).await?, page)
         }
         Command::List => {
             let all =

@@ -50,7 +50,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
                 Err(error) if error.code().is_none() => return Err(error.into()),
                 old => old.ok(),
             };
-            let issuer = client.put_issuer_with(&name, &body.base, body.extension).await?;
+            let issuer = client.put_issuer(&name, &body).await?;
             global.show(&issuer, page)?;
             if let Some(changes) = old.and_then(|old| changes::between(&old, &issuer)) {
                 notice(changes);

@@ -162,13 +162,9 @@ impl Create {
             roles,
             source: source.iter().map(ToString::to_string).collect(),
             parent: child.then_some(TokenParent::Caller),
+            renewable,
         };
-        let created = if renewable {
-            client.create_renewable_token(&body).await
-        } else {
-            client.create_token(&body).await
-        };
-        let created = created.map_err(|error| {
+        let created = client.create_token(&body).await.map_err(|error| {
             let scope = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
             CliError::from(error).with_tip(|error| tip::forbidden(error, Some(scope)).filter(|_| reaches_cluster))
         })?;

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::Client;
-use wire::{Minting, MoreSettings, Patch, PlaintextExport, ServeOn, Settings, SettingsPatch, Span};
+use wire::{Minting, Patch, PlaintextExport, ServeOn, Settings, SettingsPatch, Span};
 
 use crate::choice::one_of;
 use crate::display::output::{facts, notice, or_dash};
@@ -119,12 +119,11 @@ impl SetSettings {
             names.retain(|name| !self.forbid_name.contains(name));
             patch.certificate_names = Patch::Set(names);
         }
-        let settings =
-            if patch == SettingsPatch::default() && self.more() == MoreSettings::default() {
-                client.settings().await?
-            } else {
-                self.update(client, patch).await?
-            };
+        let settings = if patch == SettingsPatch::default() {
+            client.settings().await?
+        } else {
+            self.update(client, patch).await?
+        };
         global.show(&settings, table)?;
         if self.minting == Some(Minting::Within) {
             notice(
@@ -135,23 +134,9 @@ impl SetSettings {
         Ok(())
     }
 
-    fn more(&self) -> MoreSettings {
-        let mut more = MoreSettings::default();
-        (more.serve_on, more.plaintext_export) =
-            (self.serve_on.into(), self.plaintext_export.into());
-        more.preferred_zone = match self.preferred_zone.as_deref() {
-            Some("none") => Patch::Clear,
-            zone => zone.map(str::to_owned).into(),
-        };
-        more.backup_before_use = self.backup_before_use.into();
-        more.kmip.ecb = self.kmip_ecb.into();
-        more.kmip.process_compromised = self.kmip_process_compromised.into();
-        more
-    }
-
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, CliError> {
         let client = &self.signers.reason.add_to(client);
-        match client.update_settings_with(&patch, self.more()).await {
+        match client.update_settings(&patch).await {
             Err(error) if self.may_need_signatures() && self.signers.can_retry_signed(&error) => {
                 let keys = operator_keys(&self.signers.operator_keys)?;
                 let signed =
@@ -159,7 +144,7 @@ impl SetSettings {
                 Ok(self
                     .signers
                     .add_reason_to(client)?
-                    .update_settings_with(&signed, self.more())
+                    .update_settings(&signed)
                     .await
                     .inspect_err(|it| self.signers.advise(it))?)
             }
@@ -195,6 +180,17 @@ impl SetSettings {
             destruction_unused_for: self.destruction_unused_for.clone().unwrap_or_default(),
             draft_algorithms: self.draft_algorithms.into(),
             minting: self.minting.into(),
+            serve_on: self.serve_on.into(),
+            plaintext_export: self.plaintext_export.into(),
+            kmip: wire::KmipSettingsPatch {
+                ecb: self.kmip_ecb.into(),
+                process_compromised: self.kmip_process_compromised.into(),
+            },
+            preferred_zone: match self.preferred_zone.as_deref() {
+                Some("none") => Patch::Clear,
+                zone => zone.map(str::to_owned).into(),
+            },
+            backup_before_use: self.backup_before_use.into(),
             ..SettingsPatch::default()
         }
     }

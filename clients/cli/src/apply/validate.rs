@@ -7,7 +7,7 @@ use model_types::{Label, NameRules, Network, SubjectRules, host};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use wire::{Extended, Span, Time};
+use wire::{Span, Time};
 
 use super::declaration::check_name;
 use super::document::without_position;
@@ -92,24 +92,24 @@ fn parse_as_request(kind: Kind, fields: &Fields) -> Result<Fields, FieldError> {
             if body["options"].is_null() {
                 body["options"] = json!({});
             }
-            round_trip::<Extended<wire::CreateSink, wire::SinkTransport>>(&body)
+            round_trip::<wire::CreateSink>(&body)
         }
         Kind::Key => {
             let (update, create) =
                 body.into_iter().partition(|(path, _)| includes(KEY_UPDATE_FIELDS, path));
-            let mut parsed = parse::<Extended<wire::CreateKey, wire::KeyDerivation>>(&create)?;
+            let mut parsed = parse::<wire::CreateKey>(&create)?;
             parsed.append(&mut parse::<wire::UpdateKey>(&update)?);
             Ok(parsed)
         }
-        Kind::Settings => parse::<wire::SettingsBody<wire::SettingsPatch>>(&body),
+        Kind::Settings => parse::<wire::SettingsPatch>(&body),
         Kind::Namespace => parse::<wire::CreateNamespace>(&body),
         Kind::Machine => parse::<wire::CreateMachine>(&body),
-        Kind::Issuer => parse::<Extended<wire::PutIssuer, wire::IssuerOptions>>(&body),
+        Kind::Issuer => parse::<wire::PutIssuer>(&body),
         Kind::Ca => parse::<wire::CreateCa>(&body),
         Kind::Alias => parse::<wire::PutAlias>(&body),
         Kind::Policy => parse::<wire::PutPolicy>(&body),
         Kind::Binding => parse::<wire::CreateBinding>(&body),
-        Kind::Profile => parse::<Extended<wire::PutProfile, wire::ProfileSubject>>(&body),
+        Kind::Profile => parse::<wire::PutProfile>(&body),
         Kind::ApprovalRule => parse::<wire::PutApprovalRule>(&body),
     }
 }

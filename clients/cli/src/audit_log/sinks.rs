@@ -126,21 +126,14 @@ impl Command {
             }),
             Self::Show { id } => global.show(&client.sink(&id).await?, page),
             Self::Add { id, kind, options } => {
-                let (UpdateSink { options, filter, position }, transport) =
+                let UpdateSink { options, filter, position, transport } =
                     options.patch(client).await?;
-                global.show(
-                    &client
-                        .create_sink_with(
-                            &CreateSink { id: Some(id), kind, options, filter, position },
-                            transport,
-                        )
-                        .await?,
-                    page,
-                )
+                let body = CreateSink { id: Some(id), kind, options, filter, position, transport };
+                global.show(&client.create_sink(&body).await?, page)
             }
             Self::Update { id, options } => {
-                let (patch, transport) = options.patch(client).await?;
-                global.show(&client.update_sink_with(&id, &patch, transport).await?, page)
+                let patch = options.patch(client).await?;
+                global.show(&client.update_sink(&id, &patch).await?, page)
             }
             Self::Remove { id } => {
                 client.delete_sink(&id).await?;
@@ -152,7 +145,7 @@ impl Command {
 }
 
 impl SinkArgs {
-    async fn patch(mut self, client: &Client) -> Result<(UpdateSink, SinkTransport), CliError> {
+    async fn patch(mut self, client: &Client) -> Result<UpdateSink, CliError> {
         if let Some(list) = self.principal.as_mut().filter(|it| !it.is_empty()) {
             *list = resolve_principals(client, list).await?;
         }
@@ -182,7 +175,7 @@ impl SinkArgs {
             authorization: self.authorization_file.as_deref().map(secret).transpose()?.into(),
         };
         let transport = SinkTransport { framing: self.framing.into(), header: self.header.into() };
-        Ok((UpdateSink { options, filter: Patch::Set(filter), position: self.position }, transport))
+        Ok(UpdateSink { options, filter: Patch::Set(filter), position: self.position, transport })
     }
 }
 

@@ -108,14 +108,14 @@ impl Command {
                     wildcards,
                     usages: usage,
                     max_ttl,
+                    subject: ProfileSubject {
+                        common_names: subject.common_name,
+                        emails: subject.email,
+                        organizations: subject.organization,
+                        organizational_units: subject.organizational_unit,
+                    },
                 };
-                let subject = ProfileSubject {
-                    common_names: subject.common_name,
-                    emails: subject.email,
-                    organizations: subject.organization,
-                    organizational_units: subject.organizational_unit,
-                };
-                global.show(&client.put_profile_with(&ca, &profile, &body, subject).await?, page)
+                global.show(&client.put_profile(&ca, &profile, &body).await?, page)
             }
             Self::List { ca } => {
                 let all = Profiles { profiles: client.profiles(&ca).await?, next_page_token: None };

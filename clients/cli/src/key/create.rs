@@ -98,10 +98,9 @@ pub(super) async fn with_release_tip(
 
 impl Create {
     pub(super) async fn run(self, client: &Client) -> Result<Key, CliError> {
-        let derivation = self.derivation.unwrap_or_default();
         let Some(file) = &self.public_key else {
             let body = self.body();
-            return match client.create_derived_key(&body, derivation).await {
+            return match client.create_key(&body).await {
                 Ok(key) => Ok(key),
                 Err(error) => Err(with_release_tip(client, &body.name, error).await),
             };
@@ -115,11 +114,11 @@ impl Create {
                  `openssl x509 -pubkey -noout -in FILE` or `ssh-keygen -e -m pkcs8 -f FILE`",
             )
         })?;
-        Ok(client.create_public_key(&self.body(), &pem).await?)
+        Ok(client
+            .create_key(&CreateKey { public_key: Some(pem.to_string()), ..self.body() })
+            .await?)
     }
 
-    /// Builds the request. Omitted options are not sent, because an older cluster rejects unknown
-    /// fields.
     fn body(self) -> CreateKey {
         let limits = Limits { uses: self.max_uses, bytes: self.max_bytes };
         CreateKey {
@@ -144,6 +143,8 @@ impl Create {
             expires_at: self.expires_at,
             limits: (limits != Limits::default()).then_some(limits),
             destruction_unused_for: self.destruction_unused_for,
+            derivation: self.derivation.unwrap_or_default(),
+            public_key: None,
         }
     }
 }

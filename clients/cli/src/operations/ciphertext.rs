@@ -41,8 +41,14 @@ pub struct DataKey {
 
 pub(crate) async fn data_key(data_key: DataKey, global: &GlobalOptions) -> Result<(), CliError> {
     let DataKey { key, bits, aad, context, wrapped_only } = data_key;
-    let request = DataKeyRequest { bits, aad: aad.into_bytes().into(), wrapped_only };
-    let output = global.client()?.with_context(context.as_bytes()).data_key(&key, &request).await?;
+    let request = DataKeyRequest {
+        bits,
+        aad: aad.into_bytes().into(),
+        wrapped_only,
+        recipient: None,
+        context: context.into_bytes().into(),
+    };
+    let output = global.client()?.data_key(&key, &request).await?;
     global.show(&output, |output| {
         let plaintext = output.plaintext.as_ref();
         let plaintext = plaintext.map(|key| ("plaintext", key.to_base64().to_string()));
@@ -86,7 +92,7 @@ async fn reencrypt_and_print(
     lines: &[(usize, Bytes64)],
     global: &GlobalOptions,
 ) -> Result<(), CliError> {
-    let client = global.client()?.with_context(reencrypt.context.as_bytes());
+    let client = global.client()?;
     let mut output = Vec::with_capacity(lines.len());
     let mut failed = Vec::new();
     let overhead = 2 * reencrypt.aad_length();
@@ -169,14 +175,10 @@ impl Reencrypt {
             to_key: self.to_key.clone(),
             to_aad: self.to_aad.as_ref().map(bytes),
             accept_compromised: self.accept_compromised,
+            context: bytes(&self.context),
+            to_context: bytes(&self.to_context),
         };
-        Ok(client
-            .reencrypt_batch_to_context(
-                key,
-                batch.iter().map(item).collect(),
-                self.to_context.as_bytes(),
-            )
-            .await?)
+        Ok(client.reencrypt_batch(key, batch.iter().map(item).collect()).await?)
     }
 }
 

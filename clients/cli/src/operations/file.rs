@@ -83,9 +83,13 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &GlobalOptions) -> Result<
     if target.is_terminal() {
         return Err(CliError::local("ciphertext cannot go to a terminal: name a file with --out"));
     }
-    let request = DataKeyRequest { bits: 256, aad: aad.into_bytes().into(), wrapped_only: false };
-    let created =
-        global.client()?.with_context(context.as_bytes()).data_key(&key, &request).await?;
+    let request = DataKeyRequest {
+        bits: 256,
+        aad: aad.into_bytes().into(),
+        context: context.into_bytes().into(),
+        ..DataKeyRequest::default()
+    };
+    let created = global.client()?.data_key(&key, &request).await?;
     let plaintext =
         created.plaintext.ok_or_else(|| CliError::local("the response contains no data key"))?;
     let data_key = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
@@ -101,7 +105,7 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &GlobalOptions) -> Result<
 pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<(), CliError> {
     let Decrypt { key, aad, context, scheme, accept_compromised, files } = decrypt;
     let (mut source, bar) = source::open(&files.input)?;
-    let client = global.client()?.with_context(context.as_bytes());
+    let client = global.client()?;
     let has_key = key.is_some();
     let read = tokio::task::spawn_blocking(move || {
         read_ciphertext(&mut source, has_key).map(|read| (read, source))
@@ -112,8 +116,15 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<
     // Only the owner may read the plaintext.
     let target = files.create(0o600)?;
     let aad = aad.into_bytes().into();
-    let body =
-        DecryptBody { ciphertext, aad, scheme, accept_compromised, ..DecryptBody::default() };
+    let context = context.into_bytes().into();
+    let body = DecryptBody {
+        ciphertext,
+        aad,
+        scheme,
+        accept_compromised,
+        context,
+        ..DecryptBody::default()
+    };
     let opened = match &key {
         Some(key) => client.decrypt(key, &body).await?,
         None => client.decrypt_any(&body).await.map_err(with_other_causes)?,

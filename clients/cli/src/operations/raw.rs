@@ -62,7 +62,7 @@ impl Encrypt {
         let aad = aad.map(|it| it.into_bytes().into());
         let is_iv_new = iv.is_none();
         let sealed = client
-            .raw_encrypt(&key, &RawEncrypt { plaintext, mode, padding, iv, aad })
+            .raw_encrypt(&key, &RawEncrypt { plaintext, mode, padding, iv, aad, version: None })
             .await?
             .value;
         if is_iv_new && !sealed.iv.is_empty() {

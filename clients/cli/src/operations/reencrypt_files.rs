@@ -47,10 +47,7 @@ pub(crate) async fn run(mut options: Reencrypt, global: &GlobalOptions) -> Resul
     check(&options)?;
     options.pointers.sort();
     options.pointers.dedup();
-    let cluster = BlockingClient {
-        client: global.client()?.with_context(options.context.as_bytes()),
-        runtime: Handle::current(),
-    };
+    let cluster = BlockingClient { client: global.client()?, runtime: Handle::current() };
     let mut signals = StopSignals::install()?;
     let interrupted = Arc::new(AtomicBool::new(false));
     let stop_flag = interrupted.clone();

@@ -143,8 +143,8 @@ pub(crate) async fn sign(sign: Sign, global: &GlobalOptions) -> Result<(), CliEr
     let Sign { signed: options, version, out } = sign;
     let client = global.client()?;
     let output = out.open_public()?;
-    let item = options.item(&client).await?.with_version(version);
-    let response = client.sign_with_salt(&options.key, &item, options.salt_length).await?;
+    let item = wire::Sign { version, ..options.item(&client).await? };
+    let response = client.sign(&options.key, &item).await?;
     let bytes = if options.encoding == Some(Encoding::Jws) {
         response.signature.clone().into_bytes()
     } else {
@@ -181,7 +181,8 @@ pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(),
         return Err(CliError::local(reason));
     }
     let client = global.client()?;
-    let wire::Sign { message, digest, scheme, encoding, context } = options.item(&client).await?;
+    let wire::Sign { message, digest, scheme, encoding, context, salt_length, .. } =
+        options.item(&client).await?;
     let VersionOptions { version, accept_compromised } = versions;
     let item = wire::Verify {
         message,
@@ -192,13 +193,9 @@ pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(),
         context,
         version,
         accept_compromised,
+        salt_length,
     };
-    report_verification(
-        global,
-        "signature",
-        &client.verify_with_salt(&options.key, &item, options.salt_length).await?,
-        None,
-    )
+    report_verification(global, "signature", &client.verify(&options.key, &item).await?, None)
 }
 
 pub(crate) async fn mac(mac: Mac, global: &GlobalOptions) -> Result<(), CliError> {
@@ -257,6 +254,7 @@ impl SignatureOptions {
             scheme: self.scheme,
             encoding: self.encoding,
             context: self.context.clone().unwrap_or_default().into_bytes().into(),
+            salt_length: self.salt_length,
             ..wire::Sign::default()
         };
         let large = match self.input.read()? {

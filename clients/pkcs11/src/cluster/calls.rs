@@ -74,7 +74,13 @@ impl Cluster {
     }
 
     pub(crate) fn random(&self, bytes: u32) -> Result<SecretBase64> {
-        Ok(self.post::<Random>(RequestKind::Other, "random", &RandomRequest { bytes })?.random)
+        Ok(self
+            .post::<Random>(
+                RequestKind::Other,
+                "random",
+                &RandomRequest { bytes, recipient: None },
+            )?
+            .random)
     }
 
     pub(crate) fn create_key(&self, key: &CreateKey) -> Result<Key> {

@@ -3,8 +3,7 @@
 use aws_lc_rs::rsa::{self, OaepAlgorithm, OaepPublicEncryptingKey, PublicEncryptingKey};
 use model_types::{CipherMode, Padding, Scheme};
 use wire::{
-    AAD_MAX, Decrypt, Extended, PLAINTEXT_MAX, Plaintext, RawCiphertext, RawDecrypt, RawEncrypt,
-    RawPlaintext, RawVersion,
+    AAD_MAX, Decrypt, PLAINTEXT_MAX, Plaintext, RawCiphertext, RawDecrypt, RawEncrypt, RawPlaintext,
 };
 
 use super::{Bytes, Function};
@@ -216,8 +215,8 @@ impl CipherOperation {
         let aad = aad.map(Into::into);
         let version = Some(self.key.version);
         if self.encrypts {
-            let base = RawEncrypt { plaintext: input.to_vec().into(), mode, padding, iv, aad };
-            let body = Extended { base, extension: RawVersion(version) };
+            let body =
+                RawEncrypt { plaintext: input.to_vec().into(), mode, padding, iv, aad, version };
             let encrypted: RawCiphertext = cluster.operate(self.key.key, "raw-encrypt", &body)?;
             return Ok(encrypted.ciphertext.0.into());
         }

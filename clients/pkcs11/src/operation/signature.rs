@@ -2,10 +2,7 @@
 
 use aws_lc_rs::digest::Context;
 use model_types::{Encoding, SaltLength, Scheme};
-use wire::{
-    Bytes64, Mac, MakeMac, PLAINTEXT_MAX, PssSalt, Sign, Signature, Verified, Verify, VerifyMac,
-    WithSalt,
-};
+use wire::{Bytes64, Mac, MakeMac, PLAINTEXT_MAX, Sign, Signature, Verified, Verify, VerifyMac};
 
 use crate::cluster::Cluster;
 use crate::error::{Result, ensure, error};
@@ -119,15 +116,15 @@ impl SignatureOperation {
             let body = MakeMac { message, version: Some(version) };
             return Ok(cluster.operate::<Mac>(key, "mac", &body)?.mac.0);
         }
-        let base = request.with_version(Some(version));
-        let body = WithSalt { base, extension: PssSalt(self.salt) };
+        let body = Sign { version: Some(version), ..request };
         let signature = cluster.operate::<Signature>(key, "sign", &body)?.signature;
         let signature = Bytes64::parse(&signature);
         Ok(signature.map_err(|reason| error!(CKR_DEVICE_ERROR, "the signature is {reason}"))?.0)
     }
 
     pub(super) fn verify(&self, cluster: &Cluster, signature: &[u8]) -> Result<()> {
-        let Sign { message, digest, scheme, encoding, context } = self.request()?;
+        let Sign { message, digest, scheme, encoding, context, salt_length, .. } =
+            self.request()?;
         ensure!(signature.len() == self.length(), CKR_SIGNATURE_LEN_RANGE);
         let signature = Bytes64(signature.to_vec());
         let version = Some(self.key.version);
@@ -136,7 +133,7 @@ impl SignatureOperation {
             let body = VerifyMac { message, mac: signature, version, accept_compromised: false };
             cluster.operate(self.key.key, "verify-mac", &body)?
         } else {
-            let base = Verify {
+            let body = Verify {
                 message,
                 digest,
                 signature: signature.to_string(),
@@ -145,8 +142,8 @@ impl SignatureOperation {
                 context,
                 version,
                 accept_compromised: false,
+                salt_length,
             };
-            let body = WithSalt { base, extension: PssSalt(self.salt) };
             cluster.operate(self.key.key, "verify", &body)?
         };
         ensure!(verified.valid, CKR_SIGNATURE_INVALID);
@@ -161,6 +158,7 @@ impl SignatureOperation {
         let request = Sign {
             encoding: Some(Encoding::Raw),
             context: self.context.clone(),
+            salt_length: self.salt,
             ..Sign::default()
         };
         let (scheme, digest) = match self.method {

@@ -1,8 +1,6 @@
 //! API calls for the credentials of AWS clients.
 
-use wire::{
-    AccessKey, AccessKeyKind, AccessKeys, CreateAccessKey, CreatedAccessKey, Extended, XksKeys,
-};
+use wire::{AccessKey, AccessKeys, CreateAccessKey, CreatedAccessKey};
 
 use super::Call;
 use crate::request::encode;
@@ -12,20 +10,11 @@ const ACCESS_KEYS: &str = "/v1/access-keys";
 
 impl Client {
     /// Creates an access key. Its secret cannot be retrieved again.
+    ///
+    /// The `kind` `xks` is for AWS's External Key Store API. With `keys`, which are names or ids, such an
+    /// access key may use only those.
     pub fn create_access_key(&self, body: &CreateAccessKey) -> Call<'_, CreatedAccessKey> {
         self.value(self.post_request(ACCESS_KEYS.to_owned(), body))
-    }
-
-    /// Creates an access key for AWS's External Key Store API. With `keys`, which are names or ids, it
-    /// may use only those.
-    pub fn create_xks_access_key(
-        &self,
-        body: &CreateAccessKey,
-        keys: Option<Vec<String>>,
-    ) -> Call<'_, CreatedAccessKey> {
-        let base = Extended { base: body, extension: AccessKeyKind::Xks };
-        let body = Extended { base, extension: XksKeys(keys) };
-        self.value(self.post_request(ACCESS_KEYS.to_owned(), &body))
     }
 
     /// Lists all access keys.

@@ -2,10 +2,10 @@
 
 use http::Method;
 use wire::{
-    AcmeBinding, AcmeBindings, CaCsr, CaLink, CertificateAuthorities, CertificateAuthority,
-    CreateAcmeBinding, CreateCa, CreatedAcmeBinding, Extended, IssuedCertificate, KeepSubject,
-    LinkSource, Profile, ProfileSubject, Profiles, PutProfile, RevokeIssued, RevokedCertificate,
-    RollOverCa, SetCaCertificate, SignCsr, SignIntermediate,
+    AcmeBinding, AcmeBindings, CaCsr, CertificateAuthorities, CertificateAuthority,
+    CreateAcmeBinding, CreateCa, CreatedAcmeBinding, IssuedCertificate, Profile, Profiles,
+    PutProfile, RevokeIssued, RevokedCertificate, RollOverCa, SetCaCertificate, SignCsr,
+    SignIntermediate,
 };
 
 use super::Call;
@@ -15,19 +15,9 @@ use crate::{Client, Error, Request};
 const CAS: &str = "/v1/cas";
 
 impl Client {
-    /// Creates a CA and its key.
+    /// Creates a CA and its key. With `link`, the private key stays in a signing token.
     pub fn create_ca(&self, body: &CreateCa) -> Call<'_, CertificateAuthority> {
         self.value(self.post_request(CAS.to_owned(), body))
-    }
-
-    /// Creates a CA whose private key stays in a signing token.
-    pub fn create_linked_ca(
-        &self,
-        body: &CreateCa,
-        link: LinkSource,
-    ) -> Call<'_, CertificateAuthority> {
-        let body = Extended { base: body, extension: CaLink::from(link) };
-        self.value(self.post_request(CAS.to_owned(), &body))
     }
 
     /// Lists all CAs.
@@ -59,37 +49,10 @@ impl Client {
         )
     }
 
-    /// Gives a CA a new key. Its earlier keys go on signing their revocation lists.
+    /// Gives a CA a new key. Its earlier keys go on signing their revocation lists. With
+    /// `keep_subject`, the new key gets the CA's subject without its version as `serialNumber`.
     pub fn roll_over_ca(&self, ca: &str, body: &RollOverCa) -> Call<'_, CertificateAuthority> {
         self.value(self.post_request(path(ca, "/rollover"), body))
-    }
-
-    /// Like [`Self::roll_over_ca`], but the new key can keep the CA's subject unchanged.
-    pub fn roll_over_ca_with(
-        &self,
-        ca: &str,
-        body: &RollOverCa,
-        keep_subject: KeepSubject,
-    ) -> Call<'_, CertificateAuthority> {
-        self.value(
-            self.post_request(
-                path(ca, "/rollover"),
-                &Extended { base: body, extension: keep_subject },
-            ),
-        )
-    }
-
-    /// Like [`Self::roll_over_ca_with`], for a CA whose private keys stay in a signing token.
-    pub fn roll_over_linked_ca(
-        &self,
-        ca: &str,
-        body: &RollOverCa,
-        keep_subject: KeepSubject,
-        link: LinkSource,
-    ) -> Call<'_, CertificateAuthority> {
-        let base = Extended { base: body, extension: keep_subject };
-        let body = Extended { base, extension: CaLink::from(link) };
-        self.value(self.post_request(path(ca, "/rollover"), &body))
     }
 
     /// Certifies an intermediate CA whose key is elsewhere.
@@ -103,21 +66,7 @@ impl Client {
 
     /// Creates or replaces a profile.
     pub fn put_profile(&self, ca: &str, profile: &str, body: &PutProfile) -> Call<'_, Profile> {
-        self.put_profile_with(ca, profile, body, ProfileSubject::default())
-    }
-
-    /// Like [`Self::put_profile`], with rules for the subjects of client certificates.
-    pub fn put_profile_with(
-        &self,
-        ca: &str,
-        profile: &str,
-        body: &PutProfile,
-        subject: ProfileSubject,
-    ) -> Call<'_, Profile> {
-        self.value(
-            self.change_request(Method::PUT, profile_path(ca, profile, ""))
-                .and_then(|put| put.json(&Extended { base: body, extension: subject })),
-        )
+        self.value(self.put_request(profile_path(ca, profile, ""), body))
     }
 
     /// Lists all profiles of a CA.

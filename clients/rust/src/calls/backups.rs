@@ -1,16 +1,21 @@
 //! API calls for backups, and for tombstones: the list of disabled and destroyed keys, which keeps
 //! a restore from making them usable again.
 
-use wire::{AccessTombstones, Code, Drill, DrillResult, MakeBackup, Page, Tombstones};
+use wire::{AccessTombstones, Drill, DrillResult, MakeBackup, Page, Tombstones};
 
 use super::{Call, with_page};
 use crate::{Client, Download, Error, Request};
 
 impl Client {
-    /// Downloads a backup of the whole state, encrypted for the recipients in `body`.
-    pub async fn backup(&self, body: &MakeBackup) -> Result<Download, Error> {
+    /// Downloads a backup of the whole state, encrypted for the recipients in `body`. The cluster records
+    /// `file` as the backup's name.
+    pub async fn backup(&self, body: &MakeBackup, file: Option<&str>) -> Result<Download, Error> {
         // Taking a backup changes nothing, so the request is safe to retry.
-        self.download(Request::usage("/v1/cluster/backup").json(body)?).await
+        let mut request = Request::usage("/v1/cluster/backup");
+        if let Some(file) = file {
+            request = request.query("file", file);
+        }
+        self.download(request.json(body)?).await
     }
 
     /// Lists the revocations of access that a restore must repeat, fetching every page.
@@ -34,18 +39,6 @@ impl Client {
             all
         });
         Ok(merged.expect("at least one page was fetched"))
-    }
-
-    /// Like [`Self::backup`], and has the cluster record `file` as the backup's name.
-    pub async fn backup_named(&self, body: &MakeBackup, file: &str) -> Result<Download, Error> {
-        let request = Request::usage("/v1/cluster/backup").query("file", file).json(body)?;
-        match self.download(request).await {
-            // Older nodes reject the parameter, and the backup matters more than its name.
-            Err(error) if matches!(error.code(), Some(Code::Malformed | Code::InvalidArgument)) => {
-                self.backup(body).await
-            }
-            result => result,
-        }
     }
 
     /// Records the result of a restore drill in the cluster's state and audit log.

@@ -129,17 +129,6 @@ impl Client {
 
     /// Changes the cluster settings that `patch` specifies.
     pub async fn update_settings(&self, patch: &SettingsPatch) -> Result<Settings, Error> {
-        self.update_settings_with(patch, wire::MoreSettings::default()).await
-    }
-
-    /// Like [`Self::update_settings`], but also changes the settings that `more` specifies.
-    pub async fn update_settings_with(
-        &self,
-        patch: &SettingsPatch,
-        more: wire::MoreSettings,
-    ) -> Result<Settings, Error> {
-        let body = more.into_body(patch);
-        let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(&body)?;
-        Ok(self.call(request).await?.value)
+        self.patch("/v1/cluster/settings", patch).await
     }
 }

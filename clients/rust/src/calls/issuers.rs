@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
-use wire::{CheckCredential, CredentialCheck, Extended, Issuer, IssuerOptions, Issuers, PutIssuer};
+use wire::{CheckCredential, CredentialCheck, Issuer, Issuers, PutIssuer};
 
 use super::Call;
 use crate::request::encode;
@@ -17,17 +17,6 @@ impl Client {
     /// `keys_state`.
     pub async fn put_issuer(&self, name: &str, body: &PutIssuer) -> Result<Issuer, Error> {
         self.with_key_fetch_timeout().value(self.put_request(path(name, ""), body)).await
-    }
-
-    /// Creates or replaces an issuer, with the additional settings in `options`.
-    pub async fn put_issuer_with(
-        &self,
-        name: &str,
-        base: &PutIssuer,
-        options: IssuerOptions,
-    ) -> Result<Issuer, Error> {
-        let request = self.put_request(path(name, ""), &Extended { base, extension: options });
-        self.with_key_fetch_timeout().value(request).await
     }
 
     /// Whether the issuer accepts a JWT or certificate. A rejection is not an error: see `reason`.

@@ -2,8 +2,7 @@
 
 use http::Method;
 use wire::{
-    CreateKey, Extended, Key, KeyDerivation, Keys, ListKeys, Page, PublicKeyPem,
-    ScheduleDestruction, UpdateKey, Version, Versions,
+    CreateKey, Key, Keys, ListKeys, Page, ScheduleDestruction, UpdateKey, Version, Versions,
 };
 
 use super::{key_path, version_path, with_page};
@@ -11,23 +10,11 @@ use crate::{Client, Error, Request};
 
 impl Client {
     /// Creates a key and returns its metadata.
+    ///
+    /// With `derivation`, every operation needs a `context`. With a `public_key` in PEM, the key only
+    /// verifies and encrypts.
     pub async fn create_key(&self, body: &CreateKey) -> Result<Key, Error> {
         self.change("/v1/keys", Some(body)).await
-    }
-
-    /// Creates a key whose operations need a context: see [`Self::with_context`].
-    pub async fn create_derived_key(
-        &self,
-        body: &CreateKey,
-        derivation: KeyDerivation,
-    ) -> Result<Key, Error> {
-        self.change("/v1/keys", Some(&Extended { base: body, extension: derivation })).await
-    }
-
-    /// Creates a key from a public key in PEM. It only verifies and encrypts.
-    pub async fn create_public_key(&self, body: &CreateKey, pem: &str) -> Result<Key, Error> {
-        let extension = PublicKeyPem(Some(pem.to_owned()));
-        self.change("/v1/keys", Some(&Extended { base: body, extension })).await
     }
 
     /// Returns a key's metadata.

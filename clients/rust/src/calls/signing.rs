@@ -1,15 +1,15 @@
 //! API calls for signatures, MACs, hashes and public keys.
 
 use wire::{
-    Digest, HashRequest, Jwks, Mac, MakeMac, PssSalt, PublicKey, SaltLength, Sign, SignRequest,
-    Signature, Verified, Verify, VerifyMac, WithSalt,
+    Digest, HashRequest, Jwks, Mac, MakeMac, PublicKey, Sign, Signature, Verified, Verify,
+    VerifyMac,
 };
 
 use super::{Call, Results, key_operation, key_path};
 use crate::{Client, Request};
 
 impl Client {
-    /// Signs a message or digest with the key's primary version.
+    /// Signs a message or digest. `salt_length` applies only to RSA-PSS.
     pub fn sign(&self, key: &str, item: &Sign) -> Call<'_, Signature> {
         self.value(key_operation(key, "/sign", item))
     }
@@ -18,45 +18,6 @@ impl Client {
     pub fn sign_batch(&self, key: &str, batch: Vec<Sign>) -> Call<'_, Results<Signature>> {
         let path = key_path(key, "/sign");
         Box::pin(async move { self.batch(&path, batch).await })
-    }
-
-    /// Signs with a specific key version, selected with [`Sign::with_version`].
-    pub fn sign_with(&self, key: &str, item: &SignRequest) -> Call<'_, Signature> {
-        self.value(key_operation(key, "/sign", item))
-    }
-
-    /// Signs several messages in one request. Each item may specify the key version to sign with.
-    pub fn sign_batch_with(
-        &self,
-        key: &str,
-        batch: Vec<SignRequest>,
-    ) -> Call<'_, Results<Signature>> {
-        let path = key_path(key, "/sign");
-        Box::pin(async move { self.batch(&path, batch).await })
-    }
-
-    /// Signs with RSA-PSS and the given salt length.
-    pub fn sign_with_salt(
-        &self,
-        key: &str,
-        item: &SignRequest,
-        salt: SaltLength,
-    ) -> Call<'_, Signature> {
-        self.value(key_operation(key, "/sign", &WithSalt { base: item, extension: PssSalt(salt) }))
-    }
-
-    /// Verifies an RSA-PSS signature whose salt has the given length.
-    pub fn verify_with_salt(
-        &self,
-        key: &str,
-        item: &Verify,
-        salt: SaltLength,
-    ) -> Call<'_, Verified> {
-        self.value(key_operation(
-            key,
-            "/verify",
-            &WithSalt { base: item, extension: PssSalt(salt) },
-        ))
     }
 
     /// Verifies a signature. An invalid signature is not an error: check [`Verified::valid`].

@@ -1,8 +1,6 @@
 //! API calls for audit log sinks (external destinations) and witnesses (external cosigners).
 
-use wire::{
-    CreateSink, Extended, Sink, SinkTransport, Sinks, UpdateSink, UpdateWitnesses, Witnesses,
-};
+use wire::{CreateSink, Sink, Sinks, UpdateSink, UpdateWitnesses, Witnesses};
 
 use crate::request::encode;
 use crate::{Client, Error};
@@ -14,16 +12,6 @@ impl Client {
     /// Creates a sink: an external destination for audit records.
     pub async fn create_sink(&self, body: &CreateSink) -> Result<Sink, Error> {
         self.change(SINKS, Some(body)).await
-    }
-
-    /// Creates an audit sink (an external destination for audit records) with transport options:
-    /// the syslog framing, or the HTTP header that carries the credential.
-    pub async fn create_sink_with(
-        &self,
-        base: &CreateSink,
-        transport: SinkTransport,
-    ) -> Result<Sink, Error> {
-        self.change(SINKS, Some(&Extended { base, extension: transport })).await
     }
 
     /// Lists all audit sinks, which always fit on one page.
@@ -39,17 +27,6 @@ impl Client {
     /// Changes an audit sink's settings.
     pub async fn update_sink(&self, id: &str, body: &UpdateSink) -> Result<Sink, Error> {
         self.patch(&path(id), body).await
-    }
-
-    /// Changes an audit sink's settings, including its transport options: the syslog framing, or
-    /// the HTTP header that carries the credential.
-    pub async fn update_sink_with(
-        &self,
-        id: &str,
-        base: &UpdateSink,
-        transport: SinkTransport,
-    ) -> Result<Sink, Error> {
-        self.patch(&path(id), &Extended { base, extension: transport }).await
     }
 
     /// Deletes an audit sink.

@@ -7,15 +7,10 @@ use crate::request::encode;
 use crate::{Client, Error, Request};
 
 impl Client {
-    /// Creates a bearer token. Its secret cannot be retrieved again.
+    /// Creates a bearer token. Its secret cannot be retrieved again. A `renewable` token may renew
+    /// itself, and must have a `ttl`.
     pub async fn create_token(&self, body: &CreateToken) -> Result<CreatedToken, Error> {
         self.change("/v1/tokens", Some(body)).await
-    }
-
-    /// Creates a bearer token that may renew itself. It must have a `ttl`.
-    pub async fn create_renewable_token(&self, body: &CreateToken) -> Result<CreatedToken, Error> {
-        let body = wire::Extended { base: body, extension: wire::Renewable(true) };
-        self.change("/v1/tokens", Some(&body)).await
     }
 
     /// Returns one page of tokens.

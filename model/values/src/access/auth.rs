@@ -42,7 +42,7 @@ pub struct Caller {
 }
 
 /// Revokes all credentials and sessions that were issued to a principal before a given time.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RevokePrincipal {
@@ -55,7 +55,7 @@ pub struct RevokePrincipal {
 }
 
 /// Revokes one JWT or certificate, and all sessions created from it.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RefuseCredential {

@@ -101,36 +101,28 @@ pub struct SinkFilter {
     pub outcome: Patch<String>,
 }
 
-/// An audit sink to create.
+/// The part of `wire::CreateSink` that nodes forward as one value. That type documents the fields.
 #[derive(Debug, Deserialize, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateSink {
-    /// The sink's id. Defaults to a random id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     pub kind: SinkKind,
     pub options: SinkOptionsPatch,
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<SinkFilter>))]
     pub filter: Patch<SinkFilter>,
-    /// The index of the first audit record to deliver. By default, delivery starts with the record
-    /// of the sink's own creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }
 
-/// A merge patch (RFC 7396) of a sink.
+/// The part of `wire::UpdateSink` that nodes forward as one value. That type documents the fields.
 #[derive(Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UpdateSink {
     #[serde(default)]
     pub options: SinkOptionsPatch,
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<SinkFilter>))]
     pub filter: Patch<SinkFilter>,
-    /// Rewinds or skips delivery to the audit record with this index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }

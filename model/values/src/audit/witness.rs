@@ -22,7 +22,7 @@ pub struct Witness {
 
 /// An external service (witness) to ask for cosignatures on audit log checkpoints. It must already
 /// be configured with the log's name (origin) and public key.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WitnessConfig {

@@ -7,8 +7,8 @@ use clap::{Args, ValueHint};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wire::{
-    Extended, IssuerGroups, IssuerKind, IssuerLogin, IssuerMfa, IssuerOptions, IssuerSubject,
-    JwtAlgorithm, PutIssuer, Span, SubjectSource, SubjectType,
+    IssuerGroups, IssuerKind, IssuerLogin, IssuerMfa, IssuerOptions, IssuerSubject, JwtAlgorithm,
+    PutIssuer, Span, SubjectSource, SubjectType,
 };
 
 use crate::choice::one_of;
@@ -114,7 +114,7 @@ struct Options {
 
 impl Put {
     /// Returns the issuer's name and the request body.
-    pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), CliError> {
+    pub(super) fn request(self) -> Result<(String, PutIssuer), CliError> {
         let body = match &self.file {
             Some(file) => read_json(file)?,
             None => self.options.issuer()?,
@@ -124,7 +124,7 @@ impl Put {
 }
 
 impl Options {
-    fn issuer(mut self) -> Result<Extended<PutIssuer, IssuerOptions>, CliError> {
+    fn issuer(mut self) -> Result<PutIssuer, CliError> {
         let keys = self.keys_file.as_deref().map(read_jwk_set).transpose()?;
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
             return Err(CliError::local(
@@ -143,13 +143,13 @@ impl Options {
                 "warning: a pattern can name only one group, so `{pattern}={group}` is ignored"
             ));
         }
-        let extension = IssuerOptions {
+        let options = IssuerOptions {
             require_groups: self.require_groups,
             groups_filter: self.groups_filter,
             require_verified_email: self.require_verified_email,
             client_secret: self.client_secret,
         };
-        let base = PutIssuer {
+        Ok(PutIssuer {
             kind: self.kind.unwrap_or(default_kind),
             url: self.url,
             jwks_url: self.jwks_url,
@@ -171,8 +171,8 @@ impl Options {
             ca_pem: self.ca_file.as_deref().map(certificates).transpose()?,
             review: self.review,
             login: self.client_id.map(|client_id| IssuerLogin { client_id, scopes: self.scopes }),
-        };
-        Ok(Extended { base, extension })
+            options,
+        })
     }
 }
 

@@ -85,9 +85,10 @@ impl Sign {
             message: Some(input.clone().into_bytes().into()),
             scheme: Scheme::from_rsa_jws(alg),
             encoding: Some(Encoding::Jws),
+            version: Some(version),
             ..wire::Sign::default()
         };
-        let signed = client.sign_with(key, &item.with_version(Some(version))).await?;
+        let signed = client.sign(key, &item).await?;
         Ok(SignedJwt { jwt: format!("{input}.{}", signed.signature), version })
     }
 }

@@ -80,7 +80,8 @@ impl ReencryptJob<'_> {
             aad: self.aad(),
             to_key: self.options.to_key.clone(),
             to_aad: self.to_aad(),
-            accept_compromised: false,
+            context: self.context(),
+            ..Reencrypt::default()
         };
         let items = batch.iter().map(item).collect();
         let results =
@@ -106,6 +107,7 @@ impl ReencryptJob<'_> {
             ciphertext: envelope.wrapped.clone().into(),
             aad: self.aad(),
             accept_compromised: self.options.accept_compromised,
+            context: self.context(),
             ..Decrypt::default()
         };
         let items = batch.iter().map(item).collect();
@@ -136,8 +138,8 @@ impl ReencryptJob<'_> {
         let item = |(_, keys): &(&QueuedFile, DataKeys)| Encrypt {
             plaintext: keys.new.expose(<[u8]>::to_vec).into(),
             aad: self.to_aad().unwrap_or_else(|| self.aad()),
-            scheme: None,
-            version: None,
+            context: self.context(),
+            ..Encrypt::default()
         };
         let items = opened.iter().map(item).collect();
         let results = self.send_batch(opened.len(), |cluster| cluster.encrypt(key, items));

@@ -239,6 +239,8 @@ impl ReencryptJob<'_> {
                 to_key: self.options.to_key.clone(),
                 to_aad: self.to_aad(),
                 accept_compromised: self.options.accept_compromised,
+                context: self.context(),
+                ..Reencrypt::default()
             };
             let bodies = batch.iter().map(body).collect();
             let results = self

@@ -103,6 +103,10 @@ impl ReencryptJob<'_> {
         self.options.aad.clone().into_bytes().into()
     }
 
+    pub(super) fn context(&self) -> Bytes64 {
+        self.options.context.clone().into_bytes().into()
+    }
+
     pub(super) fn to_aad(&self) -> Option<Bytes64> {
         self.options.to_aad.clone().map(|aad| aad.into_bytes().into())
     }

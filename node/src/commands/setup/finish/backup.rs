@@ -8,7 +8,7 @@ use std::process::Command;
 use cli::CliError;
 use client::Client;
 use tempfile::NamedTempFile;
-use wire::{ClusterStatus, MakeBackup, MoreSettings, Patch, SettingsPatch};
+use wire::{ClusterStatus, MakeBackup, Patch, SettingsPatch};
 
 use super::wait_until;
 use crate::commands::setup::connection::Connection;
@@ -59,9 +59,9 @@ pub(super) async fn verify_and_require(
     };
     drill(connection, layout, folder, Path::new(&destination))?;
     if !is_required {
-        let mut more = MoreSettings::default();
-        more.backup_before_use = Patch::Set(true);
-        client.update_settings_with(&SettingsPatch::default(), more).await?;
+        let patch =
+            SettingsPatch { backup_before_use: Patch::Set(true), ..SettingsPatch::default() };
+        client.update_settings(&patch).await?;
         print_stderr("turned on backup_before_use");
     }
     Ok(())
@@ -89,7 +89,7 @@ fn backup_obstacle(status: &ClusterStatus, is_continuous: bool) -> Option<String
 async fn download(client: &Client, folder: &Folder) -> Result<NamedTempFile, CliError> {
     let text = folder::read(&folder.recipients())?;
     let recipients = files::entries(&text).map(|(_, entry)| entry.to_owned()).collect();
-    let mut download = client.backup(&MakeBackup { recipients }).await?;
+    let mut download = client.backup(&MakeBackup { recipients }, None).await?;
     let mut file = NamedTempFile::new_in(&folder.0).map_err(|error| in_file(&folder.0, error))?;
     while let Some(chunk) = download.next().await? {
         file.write_all(&chunk).map_err(|error| in_file(&folder.0, error))?;

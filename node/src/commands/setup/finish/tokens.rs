@@ -79,8 +79,7 @@ async fn create(
         name: name.to_owned(),
         ttl: Some(TOKEN_TTL),
         roles: roles.to_vec(),
-        source: Vec::new(),
-        parent: None,
+        ..CreateToken::default()
     };
     let created = client.create_token(&request).await?;
     if let Err(error) = folder::create(file, created.token.as_bytes()) {

@@ -1,16 +1,16 @@
-//! Tests requests with an extension field.
+//! Tests the optional fields of requests.
 
-use wire::{Extended, SinkTransport, UpdateSink, body};
+use wire::{UpdateSink, body};
 
 #[test]
-fn the_extension_is_optional_and_both_parts_are_checked() {
-    let parse = |text: &str| body::parse::<Extended<UpdateSink, SinkTransport>>(text.as_bytes());
+fn a_nested_option_may_be_absent_and_is_checked() {
+    let parse = |text: &str| body::parse::<UpdateSink>(text.as_bytes());
     for text in [r#"{"options":{},"position":1}"#, r#"{"options":{},"transport":{"header":"a"}}"#] {
         assert_eq!(serde_json::to_string(&parse(text).unwrap()).unwrap(), text);
     }
     for (text, expected) in [
         (r#"{"transport":{},"other":1}"#, "unknown field `other`"),
-        (r#"{"other":1}"#, ", or `transport`"),
+        (r#"{"other":1}"#, "`position`, `transport`"),
         (r#"{"transport":{"other":1}}"#, "unknown field `other`"),
         (r#"{"transport":{},"transport":{}}"#, "duplicate field `transport`"),
         (r#"{"transport":{"header":1}}"#, "`transport.header`: expected a string"),
@@ -23,12 +23,21 @@ fn the_extension_is_optional_and_both_parts_are_checked() {
 
 #[test]
 fn an_empty_link_is_not_taken_for_an_absent_one() {
-    let parse =
-        |text: &str| body::parse::<Extended<wire::RollOverCa, wire::CaLink>>(text.as_bytes());
+    let parse = |text: &str| body::parse::<wire::RollOverCa>(text.as_bytes());
     for text in ["{}", r#"{"link":{"token":""}}"#, r#"{"link":{"token":"a","object":"b"}}"#] {
         assert_eq!(serde_json::to_string(&parse(text).unwrap()).unwrap(), text);
     }
     for text in [r#"{"link":null}"#, r#"{"link":{}}"#] {
         assert!(parse(text).is_err(), "{text}");
     }
+}
+
+#[test]
+fn a_batch_item_must_be_an_object() {
+    let text = br#"{"batch":[["aGk="],{"plaintext":"aGk="}]}"#;
+    let Ok(wire::Input::Batch { batch }) = body::parse_items::<wire::Encrypt>(text) else {
+        panic!("the batch itself is valid");
+    };
+    assert_eq!(batch[0].as_ref().unwrap_err().0, "`batch[0]` must be a JSON object");
+    assert!(batch[1].is_ok());
 }
