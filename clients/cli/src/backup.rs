@@ -98,7 +98,7 @@ pub struct Drill {
     #[command(flatten)]
     pub backup: Verify,
     /// The files with the secret shares of a recovery kit, as many as the kit requires; repeatable
-    #[arg(long = "share", alias = "kit-share", value_name = "FILE", num_args = 1.., required = true,
+    #[arg(long = "share", value_name = "FILE", num_args = 1.., required = true,
         value_hint = ValueHint::FilePath)]
     pub shares: Vec<PathBuf>,
     /// Record the result, passed or failed, in the live cluster's audit log

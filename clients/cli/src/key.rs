@@ -48,7 +48,6 @@ pub enum Command {
         stage: bool,
     },
     /// Choose the version that encrypts and signs
-    #[command(alias = "set-primary")]
     Primary {
         /// The name of the key
         name: String,
@@ -126,7 +125,6 @@ pub enum Command {
     /// Print a certificate signing request, signed by a key
     Csr(certificate::Csr),
     /// Print or store the certificates of a key, or create a self-signed one
-    #[command(alias = "certificates")]
     Certificate(certificate::Certificate),
     /// Show or change the attributes and links of a key, which KMIP clients see too
     Attributes(attributes::Attributes),

@@ -119,7 +119,8 @@ impl Subject {
         let node = &self.cluster.nodes[0];
         fs::remove_dir_all(&node.data_dir).expect("the node had a data directory");
         let url = Bucket::url(self.label);
-        let drill = self.cluster.cli_command(&["backup", "drill", &url, "-o", "json"]);
+        let mut drill = self.cluster.cli_command(&["backup", "drill", &url, "-o", "json"]);
+        drill.arg("--share").args(&self.shares);
         let (_, drill_mib) = self.read_backup(bucket, "drill", drill.into_std()).await;
 
         let mut restore =
@@ -129,6 +130,7 @@ impl Subject {
             .arg(&node.config)
             .arg("--operator-key")
             .arg(&self.cluster.operator_key);
+        restore.arg("--kit-share").args(&self.shares);
         let (report, restore_mib) = self.read_backup(bucket, "restore", restore.into_std()).await;
         println!("FIGURE suspended credentials = {}", report["suspended_credentials"]);
         self.cluster.token = report["token"].as_str().expect("a restore prints a token").into();
@@ -146,9 +148,6 @@ impl Subject {
     async fn read_backup(&self, bucket: &Bucket, step: &str, mut command: Command) -> (Value, u64) {
         bucket.grant_read_access(&mut command);
         command.arg("--identity").arg(&bucket.identity);
-        for share in &self.shares {
-            command.arg("--kit-share").arg(share);
-        }
         let output = self.cluster.folder().join("report.json");
         command.stdout(File::create(&output).expect("a writable folder"));
         let started = Instant::now();

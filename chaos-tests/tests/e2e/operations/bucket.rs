@@ -32,9 +32,8 @@ impl Production {
             format!("recovery-kit create --shares 2 --threshold 2 --out kit --operator-key {key}");
         run_cli(&cluster, &create, 0);
         let shares = fs::read_dir(cluster.folder().join("kit")).unwrap();
-        let shares: Vec<_> = shares
-            .map(|share| format!("--kit-share {}", share.unwrap().path().display()))
-            .collect();
+        let shares: Vec<_> =
+            shares.map(|share| share.unwrap().path().display().to_string()).collect();
         cluster.reconfigure(0, |config| config + &bucket.node_config(PREFIX)).await;
         let production = Self { cluster, bucket, shares: shares.join(" ") };
         eventually("a full backup", async || production.verify("").await.status.success()).await;
@@ -67,7 +66,7 @@ impl Production {
 
     async fn restore(&self, node: &NodeFiles, options: &str) -> Output {
         self.read_bucket(&format!(
-            "restore --config {} --from {} --operator-key {} {} {options}",
+            "restore --config {} --from {} --operator-key {} --kit-share {} {options}",
             node.config.display(),
             Bucket::url(PREFIX),
             self.cluster.operator_key.display(),
@@ -126,7 +125,7 @@ async fn verify_drill_and_restore_read_the_increments_and_the_audit_archive() {
     production.cluster.kill(0);
 
     let url = Bucket::url(PREFIX);
-    let drill = format!("backup drill {url} -o json {}", production.shares);
+    let drill = format!("backup drill {url} -o json --share {}", production.shares);
     let drill = report(&production.read_bucket(&drill).await);
     assert!(drill["passed"] == true && drill["keys"] == 2, "{drill}");
 
@@ -137,7 +136,7 @@ async fn verify_drill_and_restore_read_the_increments_and_the_audit_archive() {
     assert_eq!(oldest_records(&restored).await, records);
 
     // Credentials that the server rejects say nothing about the backup, so the drill has no result.
-    let line = format!("backup drill {url} {}", production.shares);
+    let line = format!("backup drill {url} --share {}", production.shares);
     let mut drill = production.cluster.cli_command(&line.split(' ').collect::<Vec<_>>());
     production.bucket.grant_read_access(drill.as_std_mut());
     drill.env("AWS_SECRET_ACCESS_KEY", "mistyped");

@@ -45,7 +45,7 @@ pub struct Create {
     #[arg(long, value_name = "PRINCIPAL")]
     grantee: String,
     /// What the grantee may do, comma-separated, such as encrypt,decrypt
-    #[arg(long = "operation", alias = "operations", value_delimiter = ',', required = true)]
+    #[arg(long = "operation", value_delimiter = ',', required = true)]
     operations: Vec<GrantOperation>,
     /// The associated data must be a JSON object with exactly these members
     #[arg(long, value_name = "NAME=VALUE", value_parser = name_and_value)]

@@ -13,7 +13,7 @@ pub struct ChangeRole {
     /// The name or the id of the node
     node: NodeArgument,
     /// Do not ask for confirmation, even if the change lowers the fault tolerance
-    #[arg(long, short, alias = "force")]
+    #[arg(long, short)]
     yes: bool,
 }
 

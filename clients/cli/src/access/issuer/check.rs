@@ -17,7 +17,7 @@ pub struct Check {
     /// The name of the issuer
     name: String,
     /// A file with the JWT; `-` for stdin
-    #[arg(long, alias = "jwt-file", group = "credential", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(long, group = "credential", value_name = "FILE", value_hint = ValueHint::FilePath)]
     jwt: Option<PathBuf>,
     /// A file with the client certificate, followed by its intermediates; no private key is needed
     #[arg(long, group = "credential", value_name = "FILE", value_hint = ValueHint::FilePath)]
