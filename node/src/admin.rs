@@ -58,13 +58,10 @@ pub(crate) struct NodeView {
     /// The reason why a join is still pending, or failed.
     pub(crate) note: Option<String>,
     /// Whether the node is configured to bootstrap or join a cluster automatically.
-    #[serde(default)]
     pub(crate) unattended: bool,
-    /// The readiness reported by `GET /v1/sys/ready`. Older servers omit it.
-    #[serde(default)]
-    pub(crate) ready: Option<bool>,
+    /// The readiness reported by `GET /v1/sys/ready`.
+    pub(crate) ready: bool,
     /// Whether the node was removed from its cluster.
-    #[serde(default)]
     pub(crate) removed: bool,
 }
 

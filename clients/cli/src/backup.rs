@@ -225,19 +225,7 @@ fn keygen(out: &Path) -> Result<(), CliError> {
 async fn fetch_tombstones(client: &client::Client) -> Result<wire::TombstoneList, CliError> {
     // The keys come first, so that the whole list is complete up to their log index.
     let keys = client.tombstones().await?;
-    let access = match client.access_tombstones().await {
-        Ok(access) => Some(access),
-        Err(error)
-            if matches!(error.code(), Some(wire::Code::NotFound | wire::Code::WrongState)) =>
-        {
-            notice(
-                "the list covers only keys: revoked credentials are added once the cluster has state format 6",
-            );
-            None
-        }
-        Err(error) => return Err(error.into()),
-    };
-    Ok(wire::TombstoneList { keys, access })
+    Ok(wire::TombstoneList { keys, access: Some(client.access_tombstones().await?) })
 }
 
 async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Result<(), CliError> {
@@ -261,11 +249,6 @@ async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Resu
     ));
     if let Some(access) = &list.access {
         notice(format!("the list also has the revocations of credentials up to {}", access.at));
-    }
-    if forbidden.version.is_none() {
-        notice(
-            "warning: an older node answered, so the list has compromised keys as merely disabled: write it again after the upgrade",
-        );
     }
     if let Ok(operators) = client.operators().await {
         let signed =

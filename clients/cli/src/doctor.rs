@@ -1,7 +1,6 @@
 //! The `doctor` command, which prints the cluster's findings about its fitness for production.
 
-use client::Client;
-use wire::{Code, Finding, Findings, Severity};
+use wire::{Finding, Severity};
 
 use crate::display::output::{count, notice};
 use crate::status::nodes;
@@ -11,7 +10,8 @@ pub(crate) async fn run(global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     // Neither cluster knows of the other, so only a client can find this.
     let split = nodes::several_clusters(&nodes::query_each(&client).await?);
-    let mut all = fetch(&client).await.inspect_err(|_| split.iter().cloned().for_each(notice))?;
+    let mut all =
+        client.findings().await.inspect_err(|_| split.iter().cloned().for_each(notice))?;
     if let Some(message) = split {
         let id = "several_clusters".into();
         let fix = "strongroom status".into();
@@ -36,22 +36,6 @@ pub(crate) async fn run(global: &GlobalOptions) -> Result<(), CliError> {
     }
     notice(format!("nothing is serious; {}", count(warnings, "warning")));
     Ok(())
-}
-
-/// During an upgrade, only some nodes have the route.
-async fn fetch(client: &Client) -> Result<Findings, CliError> {
-    match client.findings().await {
-        Err(error) if error.code() == Some(Code::NotFound) => {
-            for node in 0..client.addresses().len() {
-                if let Ok(findings) = client.pinned(node).findings().await {
-                    return Ok(findings);
-                }
-            }
-            let tip = "the node runs an older release: give --addr an upgraded node".into();
-            Err(CliError::WithTip { error, tip })
-        }
-        result => Ok(result?),
-    }
 }
 
 /// Commands are on lines of their own and never wrapped, so that they can be copied.

@@ -65,7 +65,7 @@ def test_the_key_may_rotate_before_every_signature(cluster: Any, monkeypatch: py
         return header(*arguments)
 
     monkeypatch.setattr(_jwt, "header", rotating)
-    assert verified(cluster, cluster.sign_jwt(key, {}))["kid"] == f"{key}:2"
+    assert verified(cluster, cluster.sign_jwt(key, {}))["kid"] == f"{key}:1"
 
 
 def test_a_staged_version_signs_only_when_named(cluster: Any) -> None:

@@ -163,8 +163,7 @@ pub(crate) async fn open_for_key(context: &Context, namespace: &str, key: &str) 
         context.names(open.iter().map(|request| request.requester.as_str()).collect()).await?;
     let columns = columns! { |request: &Approval|
         "Request" => {
-            // A leader that runs an earlier release sends no summary.
-            a href=(page_url(&request.id)) { @if request.summary.is_empty() { (title(request)) } @else { (visible(&request.summary)) } }
+            a href=(page_url(&request.id)) { (visible(&request.summary)) }
         }
         "Requester" => { (principal(context, &names, &request.requester)) }
         "State", "pinned" => { (badge(&request.state)) @if request.target_changed { " " span.badge { "outdated" } } }

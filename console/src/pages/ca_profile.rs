@@ -110,8 +110,7 @@ pub(crate) async fn submit(context: &Context) -> Result<Output> {
     for (name, ..) in LISTS {
         body[name] = lines(name).into();
     }
-    // An older release rejects the field `subject`, even if it is empty.
-    for (name, ..) in SUBJECT_LISTS.into_iter().filter(|(name, ..)| !lines(name).is_empty()) {
+    for (name, ..) in SUBJECT_LISTS {
         body["subject"][name] = lines(name).into();
     }
     form::submit(context, Method::PUT, api_url(context).join("profiles").join(name), Some(body))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
-use futures_util::{FutureExt, try_join};
+use futures_util::try_join;
 use maud::{Markup, html};
 use model_types::{NodeId, Right, action_label};
 use serde_json::json;
@@ -50,10 +50,10 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         .query("reads", "false")
         .query("page_size", "10");
     let (requests, versions, users, access, activity) = try_join!(
-        approvals::open_for_key(context, namespace, &key.name).map(empty_during_upgrade),
+        approvals::open_for_key(context, namespace, &key.name),
         versions(context),
         users(context, &key),
-        policies_and_grants(context, &key).map(empty_during_upgrade),
+        policies_and_grants(context, &key),
         context.get_if::<AuditEntries>(context.may_in_namespace(Right::ReadAudit), search),
     )?;
     let actors =
@@ -126,13 +126,6 @@ fn history_of(key: &Key, search: Url) -> Url {
         Some(_) => search.query("key", &key.id),
         None => search.query("key", &key.name).query("from", &key.created_at.to_string()),
     }
-}
-
-/// During an upgrade from 0.2.0, the cluster has no grants and no approvals yet.
-fn empty_during_upgrade(section: Result<Markup>) -> Result<Markup> {
-    section.or_else(
-        |error| if error.code == wire::Code::WrongState { Ok(html! {}) } else { Err(error) },
-    )
 }
 
 async fn policies_and_grants(context: &Context, key: &Key) -> Result<Markup> {

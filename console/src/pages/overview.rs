@@ -65,12 +65,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 }
 
 async fn open_requests(context: &Context, state: &str) -> Result<Vec<wire::Approval>> {
-    match context.api.get::<wire::Approvals>(Url::new("/v1/approvals").query("state", state)).await
-    {
-        // During an upgrade, the cluster has no approvals yet.
-        Err(error) if error.code == wire::Code::WrongState => Ok(Vec::new()),
-        listed => Ok(listed?.approvals),
-    }
+    let url = Url::new("/v1/approvals").query("state", state);
+    Ok(context.api.get::<wire::Approvals>(url).await?.approvals)
 }
 
 /// For a user who may not read the cluster's findings, such as the admin of a namespace.

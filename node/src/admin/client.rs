@@ -113,7 +113,7 @@ impl AdminClient {
     /// then. A timeout is ignored, because the node has become a member either way.
     pub(crate) async fn await_ready(&self) {
         let deadline = Instant::now() + READY_TIMEOUT;
-        let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
+        let is_ready = |node: NodeView| node.phase == "serving" && node.ready;
         while Instant::now() < deadline && !self.node().await.is_ok_and(is_ready) {
             sleep(POLL_INTERVAL).await;
         }
@@ -162,12 +162,10 @@ impl AdminClient {
     }
 
     /// Lets the node vote in Raft again after it was fenced, that is, barred from voting because a
-    /// peer reported that it had lost votes or log entries. Returns that peer's id, or `None` if
-    /// the node was not fenced.
+    /// peer reported that it had lost votes or log entries. Returns a label of that peer, or `None`
+    /// if the node was not fenced.
     pub(crate) async fn unfence(&self) -> Result<Option<String>, AdminClientError> {
-        let node: Option<serde_json::Value> = self.call(Method::POST, "/v1/end-doubt", &()).await?;
-        // Servers up to release 0.3 respond with the bare id.
-        Ok(node.map(|node| node.as_str().map_or_else(|| format!("node {node}"), str::to_owned)))
+        self.call(Method::POST, "/v1/end-doubt", &()).await
     }
 
     pub(crate) async fn next_recovery(&self) -> Result<NextRecovery, AdminClientError> {

@@ -4,7 +4,6 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -144,7 +143,6 @@ async fn node(State(admin): State<AdminState>) -> Json<NodeView> {
     let LifecycleState { phase, node_id, note, ready, removed, .. } = admin.stage.borrow().clone();
     let AdminState { name, fingerprint, unattended, .. } = admin;
     let phase = phase.into();
-    let ready = Some(ready);
     Json(NodeView { name, phase, node_id, fingerprint, note, unattended, ready, removed })
 }
 
@@ -167,9 +165,10 @@ async fn claim(State(admin): State<AdminState>, Json(claim): Json<ClaimRequest>)
     dispatch(&admin, |reply| AdminRequest::Claim(claim, reply)).await
 }
 
-async fn drain(State(admin): State<AdminState>, body: Bytes) -> Response {
-    // Older commands send no options.
-    let DrainOptions { force } = serde_json::from_slice(&body).unwrap_or_default();
+async fn drain(
+    State(admin): State<AdminState>,
+    Json(DrainOptions { force }): Json<DrainOptions>,
+) -> Response {
     let is_member = {
         let stage = admin.stage.borrow();
         stage.node_id.is_some() && !stage.removed

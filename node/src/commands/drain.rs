@@ -39,7 +39,7 @@ pub(crate) struct Drain {
 #[derive(Debug, PartialEq)]
 enum DrainOutcome {
     Granted,
-    /// The server does not respond, or is too old to support draining.
+    /// The server does not respond, or rejects the request.
     NoServer(String),
     TimedOut,
 }

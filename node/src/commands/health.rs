@@ -36,13 +36,10 @@ enum Required {
     Serving,
 }
 
-/// `ready` is `None` if the server is too old to report it.
-fn is_healthy(phase: &str, ready: Option<bool>, required: Required) -> bool {
-    let is_serving = phase == "serving";
-    let is_ready = ready.unwrap_or(is_serving);
+fn is_healthy(phase: &str, is_ready: bool, required: Required) -> bool {
     match required {
         Required::Ready => is_ready,
-        Required::Serving => is_ready && is_serving,
+        Required::Serving => is_ready && phase == "serving",
     }
 }
 
@@ -53,16 +50,15 @@ mod tests {
     #[test]
     fn a_joining_node_can_be_ready_but_is_not_serving() {
         for (phase, ready, expected) in [
-            ("serving", Some(true), [true, true]),
-            ("serving", None, [true, true]),
-            ("serving", Some(false), [false, false]),
-            ("joining", Some(true), [true, false]),
-            ("joining", None, [false, false]),
-            ("uninitialised", Some(false), [false, false]),
+            ("serving", true, [true, true]),
+            ("serving", false, [false, false]),
+            ("joining", true, [true, false]),
+            ("joining", false, [false, false]),
+            ("uninitialised", false, [false, false]),
         ] {
             let verdicts = [Required::Ready, Required::Serving]
                 .map(|required| is_healthy(phase, ready, required));
-            assert_eq!(verdicts, expected, "{phase} {ready:?}");
+            assert_eq!(verdicts, expected, "{phase} {ready}");
         }
     }
 }

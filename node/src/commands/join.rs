@@ -115,8 +115,7 @@ async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<()
         let node = admin.node().await?;
         // Track how long the node has been a caught-up Raft learner, so that the wait can time out:
         // it is never promoted if the cluster already has enough voters.
-        let is_ready_learner =
-            node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
+        let is_ready_learner = node.phase == "joining" && node.node_id.is_some() && node.ready;
         caught_up = is_ready_learner.then(|| caught_up.unwrap_or_else(Instant::now));
         if caught_up.is_some_and(|since| since.elapsed() > PROMOTION_TIMEOUT.duration()) {
             cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;

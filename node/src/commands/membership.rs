@@ -15,7 +15,6 @@ use trust::MemberStatement;
 use wire::{Approve, Bytes64, CreateJoinToken, MemberRole, Span};
 
 use crate::admin::{AdminClient, BootstrapRequest, BootstrapResponse};
-use crate::logging::print_stderr;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit for the first node to start serving, and for each call that registers a recovery

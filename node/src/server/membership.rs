@@ -117,9 +117,7 @@ async fn wait_for_start_mode(
                 .await;
                 let result = result.map(|result| prepared.insert(result));
                 let _ = reply.send(
-                    result
-                        .map(|result| bootstrap_statement(node, result))
-                        .map_err(AdminError::from),
+                    result.map(|prepared| bootstrap_statement(prepared)).map_err(AdminError::from),
                 );
             }
             AdminRequest::Bootstrap(bootstrap_request, reply) => {
@@ -176,7 +174,7 @@ async fn wait_for_start_mode(
     }
 }
 
-fn bootstrap_statement(node: &NodeContext, prepared: &PreparedBootstrap) -> BootstrapStatement {
+fn bootstrap_statement(prepared: &PreparedBootstrap) -> BootstrapStatement {
     let statement = &prepared.statement;
     BootstrapStatement {
         statement: encode(statement.to_bytes()),

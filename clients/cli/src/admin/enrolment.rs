@@ -108,9 +108,7 @@ fn role_name(role: &wire::Word<MemberRole>) -> String {
 impl JoinToken {
     pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, CliError> {
         let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
-        // Send `--reason` only with the signed approval below. Nodes of release 0.3 reject a reason
-        // when a join token is created.
-        let mut created = client.with_reason(None).create_join_token(&self.body()).await?;
+        let mut created = client.create_join_token(&self.body()).await?;
         if let Some(signers) = signers {
             let key = self.grant(client, &created, &signers).await.inspect_err(|_| {
                 notice(format!("nodes that join with the token {} need an approval", created.id));

@@ -91,13 +91,7 @@ impl From<&ClusterStatus> for NodeDirectory {
 
 impl NodeDirectory {
     async fn fetch(client: &Client) -> Result<Self, Error> {
-        match client.node_names().await {
-            // Older nodes lack the route, and clusters with an older state format reject it.
-            Err(Error::Problem(problem)) if matches!(problem.status, 404 | 409) => {
-                Ok(Self::from(&client.cluster().await?))
-            }
-            names => Ok(Self(names?.nodes)),
-        }
+        Ok(Self(client.node_names().await?.nodes))
     }
 
     /// Fetches the names. If that fails, nodes are shown by id.

@@ -15,9 +15,9 @@ const IDLE_POLLS_MAX: u32 = 20;
 /// Returns once the leader has a snapshot with everything that was committed before this call.
 pub(crate) async fn build(client: &Client) -> Result<Option<Snapshot>, Error> {
     let target = match client.cluster().await {
-        Ok(ClusterStatus { snapshot_index: Some(_), commit_index, .. }) => commit_index,
-        // An older leader reports no progress, and the caller may lack permission to read it.
-        Ok(_) | Err(Error::Problem(_)) => return client.snapshot().await,
+        Ok(status) => status.commit_index,
+        // The caller may lack permission to read the progress.
+        Err(Error::Problem(_)) => return client.snapshot().await,
         Err(error) => return Err(error),
     };
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} records {eta}");

@@ -72,7 +72,7 @@ impl PrincipalFilter {
 }
 
 /// Converts `given` to one principal. A name must belong to one current token or machine in the
-/// client's namespace, which is all that a node of release 0.3 can find.
+/// client's namespace.
 pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<String, CliError> {
     if let Some(secret) = PastedCredential::find(given) {
         return Ok(format!("token:{}", secret.token_id()?));

@@ -91,8 +91,7 @@ fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Tim
             key.name
         );
     }
-    // Older servers do not report `latest_version`, but their primary version is always the latest.
-    let versions = count(key.latest_version.max(key.primary_version), "version");
+    let versions = count(key.latest_version, "version");
     let description = match version {
         Some(version) => format!("version {version} of {} encrypted", key.name),
         None => format!("{} encrypted since {}, with {versions},", key.name, key.created_at),

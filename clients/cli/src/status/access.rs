@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::{Client, Error, Place};
 use model_types::Right;
-use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
+use wire::{Binding, Minting, NamespaceState, Page, Time, TokenRole, Word};
 
 use crate::display::output::{abbreviated_list, count};
 use crate::{access::issuer, access::token};
@@ -14,17 +14,9 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn warnings(client: &Client) -> Vec<String> {
     let client = &client.without_namespace().with_deadline(QUERY_TIMEOUT);
-    let bindings = match client.whoami().await {
-        Ok(caller) => Some(caller.bindings),
-        // An older cluster has only tokens, and no role bindings.
-        Err(error) if error.code() == Some(Code::NotFound) => None,
-        Err(_) => return Vec::new(),
-    };
+    let Ok(caller) = client.whoami().await else { return Vec::new() };
     // Query only what the caller's roles permit, because each denial would create an audit record.
-    let is_permitted = |right| match &bindings {
-        Some(bindings) => bindings.iter().any(|binding| permits(binding, right)),
-        None => right == Right::ListTokens,
-    };
+    let is_permitted = |right| caller.bindings.iter().any(|binding| permits(binding, right));
     let page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let admin = Some(TokenRole::Admin);
     let (settings, tokens, admins, issuers, policies, namespaces) = tokio::join!(

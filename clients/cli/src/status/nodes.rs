@@ -122,7 +122,7 @@ pub(super) fn table(nodes: &[NodeHealth], cluster: Option<&ClusterStatus>) -> Ta
 }
 
 impl NodeHealth {
-    /// `members` supplies the names of nodes that do not respond or run an older release.
+    /// `members` supplies the names of nodes that do not respond.
     fn row(&self, members: &[NodeStatus]) -> [String; 7] {
         let address = self.address.clone();
         let Some(health) = &self.health else {
@@ -133,16 +133,12 @@ impl NodeHealth {
             let [role, leader, hsm, version] = [(); 4].map(|()| "-".to_owned());
             return [address, node, "no answer".to_owned(), role, leader, hsm, version];
         };
-        let name = |id, reported: Option<&str>| {
-            let member = members.iter().find(|member| Some(member.id) == id);
-            or_dash(as_argument(id, reported.or(member.map(|member| member.name.as_str()))))
-        };
         [
             address,
-            name(health.node_id, health.name.as_deref()),
+            or_dash(as_argument(health.node_id, health.name.as_deref())),
             if health.removed { "removed".to_owned() } else { health.phase.to_string() },
             or_dash(health.role),
-            name(health.leader, health.leader_name.as_deref()),
+            or_dash(as_argument(health.leader, health.leader_name.as_deref())),
             format!("{} {}", health.hsm.kind, health.hsm.state),
             health.version.clone(),
         ]
@@ -173,11 +169,8 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_status_names_older_and_unresponsive_nodes() {
+    fn the_cluster_status_names_unresponsive_nodes() {
         let members = crate::testing::cluster().nodes;
-        let older = node(Some((Role::Follower, Some(2))));
-        assert_eq!(older.row(&members)[1..5], ["kms-1", "serving", "follower", "kms-3"]);
-        assert_eq!(older.row(&[])[1..5], ["1", "serving", "follower", "2"]);
         assert_eq!(node(None).row(&members)[1..3], ["kms-1", "no answer"]);
     }
 

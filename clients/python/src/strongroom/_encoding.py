@@ -51,7 +51,7 @@ def only_bytes(**values: object) -> dict[str, object]:
 
 
 def encode(body: object) -> bytes:
-    """A request body. Fields of a dataclass that are `None` or `False` are left out: older nodes know fewer."""
+    """A request body. Fields of a dataclass that are `None` or `False` are left out."""
     return json.dumps(_plain(body), separators=(",", ":"), allow_nan=False).encode()
 
 

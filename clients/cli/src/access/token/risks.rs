@@ -41,12 +41,8 @@ pub(super) fn is_last_token_creator(tokens: &[Token], id: &str, now: Time) -> bo
     creators.peek().is_some() && creators.all(|token| token.id == id)
 }
 
-/// Returns the roles in an API token's role bindings, sorted and deduplicated. Older servers report
-/// no bindings, in which case the token's `roles` field is returned.
+/// Returns the roles in an API token's role bindings, sorted and deduplicated.
 pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
-    if token.bindings.is_empty() {
-        return token.roles.clone();
-    }
     let mut roles: Vec<_> = token.bindings.iter().map(|binding| binding.role.clone()).collect();
     roles.sort_by_key(|role| {
         TokenRole::ALL.iter().position(|known| role == known).unwrap_or(usize::MAX)
@@ -67,7 +63,17 @@ fn is_bootstrap_token(token: &Token) -> bool {
 
 #[cfg(test)]
 pub(super) fn token(id: &str, name: &str, roles: &[TokenRole], expires_at: Option<u64>) -> Token {
+    let binding = |role: &TokenRole| wire::Binding {
+        id: "b".into(),
+        subject: format!("token:{id}"),
+        role: (*role).into(),
+        scope: "cluster".into(),
+        inherited: false,
+        created_at: Time(1),
+        revision: 1,
+    };
     Token {
+        bindings: roles.iter().map(binding).collect(),
         renewable: false,
         id: id.into(),
         name: name.into(),
@@ -107,17 +113,8 @@ mod tests {
 
     #[test]
     fn roles_are_those_of_the_bindings() {
-        let binding = |role: TokenRole| wire::Binding {
-            id: "b".into(),
-            subject: "token:1".into(),
-            role: role.into(),
-            scope: "cluster".into(),
-            inherited: false,
-            created_at: NOW,
-            revision: 1,
-        };
-        let bindings = [TokenRole::Admin, TokenRole::User, TokenRole::Admin].map(binding).into();
-        let admin = Token { bindings, ..token("1", "a", &[TokenRole::User], None) };
+        let bound = token("1", "a", &[TokenRole::Admin, TokenRole::User, TokenRole::Admin], None);
+        let admin = Token { roles: vec![TokenRole::User.into()], ..bound };
         assert_eq!(roles(&admin), [TokenRole::User, TokenRole::Admin]);
         assert!(is_last_token_creator(&[admin], "1", NOW));
     }

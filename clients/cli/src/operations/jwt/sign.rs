@@ -41,23 +41,16 @@ impl Sign {
         let body = SignJwt { claims: read_claims(&self.claims)?, ttl: self.ttl };
         let mut claims = body.clone().into_claims(Time::now()).map_err(CliError::local)?;
         let client = global.client()?;
-        let mut signed = None;
-        if self.version.is_none() && self.typ == DEFAULT_TYPE {
-            signed = match client.sign_jwt(&self.key, &body).await {
-                // This node or the leader may run a release that lacks the route.
-                Err(error) if error.code() == Some(Code::NotFound) => None,
-                result => Some(result?),
-            };
-        }
-        if signed.is_none()
-            && !claims.contains_key("iss")
-            && let Some(issuer) = default_issuer(&client, global.namespace_name()).await?
-        {
-            claims.insert("iss".into(), issuer.into());
-        }
-        let SignedJwt { jwt: token, version } = match signed {
-            Some(signed) => signed,
-            None => self.assemble(&client, claims).await?,
+        let has_options = self.version.is_some() || self.typ != DEFAULT_TYPE;
+        let SignedJwt { jwt: token, version } = if has_options {
+            if !claims.contains_key("iss")
+                && let Some(issuer) = default_issuer(&client, global.namespace_name()).await?
+            {
+                claims.insert("iss".into(), issuer.into());
+            }
+            self.assemble(&client, claims).await?
+        } else {
+            client.sign_jwt(&self.key, &body).await?
         };
         let header = Value::from(token.split('.').next().and_then(decode_part).unwrap_or_default());
         let response = json!({"token": token, "kid": header["kid"], "alg": header["alg"], "key": self.key, "version": version});
@@ -74,7 +67,7 @@ impl Sign {
         let wire::PublicKey { version, jwk, .. } = client.public_key(key, *version).await?;
         let (Some(alg), Some(kid)) = (jwk.get("alg"), jwk.get("kid")) else {
             return Err(CliError::Rejected(format!(
-                "{key} has no JWS algorithm: it must be a signing key, and the cluster must have finished its upgrade"
+                "{key} has no JWS algorithm: it must be a signing key"
             )));
         };
         let parts = [json!({"alg": alg, "kid": kid, "typ": typ}), claims.into()];

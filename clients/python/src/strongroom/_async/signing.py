@@ -66,19 +66,14 @@ class AsyncSigning(AsyncUses):
         if reserved := sorted(headers.keys() & {"alg", "kid", "b64"}):
             raise ValueError(f"headers must not contain {', '.join(reserved)}: these fields are reserved")
         payload = _jwt.payload(claims, ttl)
-        while True:
-            public = await AsyncKeys(self).public_key(key, version=version)
-            message = _jwt.header(public, headers) + b"." + payload
-            scheme = _jwt.RSA_SCHEMES.get(public.jwk["alg"])
-            signed = await self.sign(key, message, scheme=scheme, encoding="jws", version=version)
-            if signed.version == public.version:
-                return (message + b"." + signed.signature).decode()
-            if version is not None:
-                raise UnexpectedAnswer(
-                    f"the server signed with key version {signed.version} instead of {public.version}"
-                )
-            # The key rotated. Naming the version only now keeps the usual case working on older clusters.
-            version = signed.version
+        public = await AsyncKeys(self).public_key(key, version=version)
+        message = _jwt.header(public, headers) + b"." + payload
+        scheme = _jwt.RSA_SCHEMES.get(public.jwk["alg"])
+        # Name the version, so that the signature matches the header even if the key has just rotated.
+        signed = await self.sign(key, message, scheme=scheme, encoding="jws", version=public.version)
+        if signed.version != public.version:
+            raise UnexpectedAnswer(f"the server signed with key version {signed.version} instead of {public.version}")
+        return (message + b"." + signed.signature).decode()
 
     async def verify(
         self,
