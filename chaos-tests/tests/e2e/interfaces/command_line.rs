@@ -66,10 +66,9 @@ async fn key_destruction_asks_for_confirmation(cluster: &DevCluster) {
     assert!(stdout(&run_cli(cluster, "key show letters").await).contains("enabled"));
     let (status, output) = destroy_with_input("yes");
     assert!(status.success() && output.contains("destroys at"), "{output}");
-    // Without a terminal there is no confirmation prompt, and the output stays compatible with
-    // existing scripts.
+    // Without a terminal there is no confirmation prompt.
     stdout(&run_cli(cluster, "key cancel-destruction letters").await);
-    assert!(stdout(&run_cli(cluster, "key destroy letters").await).contains("destroyed at"));
+    assert!(stdout(&run_cli(cluster, "key destroy letters").await).contains("destroys at"));
 }
 
 /// Checks that commands exit quietly when stdout is closed early, as with `| head`.

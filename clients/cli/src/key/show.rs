@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use std::io::IsTerminal;
-
 use wire::{Compromise, Key, KeyLink, KeyState, Rotation, Time, Transition, Version, Versions};
 
 use crate::admin::node::NodeDirectory;
@@ -90,7 +88,7 @@ fn page_with_nodes(key: &Key, nodes: &NodeDirectory) -> Page {
         ("rotation", or_dash(key.rotation.map(rotation))),
         ("deletion protection", key.deletion_protection.to_string()),
         (
-            destruction_label(key.destroy_at.is_some(), "destroyed at", "destroys at"),
+            if key.destroy_at.is_some() { "destroys at" } else { "destroyed at" },
             or_dash(key.destroy_at.or(destroyed_at(key))),
         ),
         ("exportable", key.exportable.to_string()),
@@ -212,49 +210,41 @@ fn versions_page(versions: &[Version]) -> Page {
 }
 
 fn versions_table(versions: &[Version]) -> Table {
-    let is_scheduled = versions.iter().any(|version| version.destroy_at.is_some())
-        && versions.iter().all(|version| version.destroyed_at.is_none());
-    let destroyed = destruction_label(is_scheduled, "DESTROYED", "DESTROYS AT");
     let table = rows(
         [
             "VERSION",
             "STATE",
             "CREATED",
-            destroyed,
+            "DESTROYED",
             "EXPOSED",
             "USES",
             "USED",
             "BYTES",
             "EXPIRES",
             "COMPROMISED",
+            "DESTROYS AT",
         ],
         versions.iter().map(|version| {
             [
                 version.version.to_string(),
                 version.state.to_string(),
                 version.created_at.to_string(),
-                or_dash(version.destroyed_at.or(version.destroy_at)),
+                or_dash(version.destroyed_at),
                 or_dash(version.exposed_at),
                 version.usage.uses.to_string(),
                 or_dash(version.usage.last_used_at),
                 version.usage.bytes.to_string(),
                 or_dash(version.material_expires_at),
                 or_dash(version.compromised.as_ref().map(compromise)),
+                or_dash(version.destroy_at),
             ]
         }),
     );
-    table.droppable(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
-}
-
-/// Chooses the label printed next to a key's destruction time. A pending destruction gets
-/// `scheduled_label`, but only on a terminal: piped output uses `always`, because scripts match on
-/// that label.
-fn destruction_label(
-    is_scheduled: bool,
-    always: &'static str,
-    scheduled_label: &'static str,
-) -> &'static str {
-    if is_scheduled && std::io::stdout().is_terminal() { scheduled_label } else { always }
+    let mut wide = vec!["BYTES", "EXPIRES", "COMPROMISED"];
+    if versions.iter().all(|version| version.destroy_at.is_none()) {
+        wide.push("DESTROYS AT");
+    }
+    table.droppable(["EXPOSED", "USES", "USED"]).wide(wide)
 }
 
 #[cfg(test)]
@@ -278,6 +268,27 @@ mod tests {
         for expected in ["device claims local=true extractable=false (not", "not in backups"] {
             assert!(text.contains(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn a_scheduled_destruction_has_its_own_column() {
+        let past = "2026-07-01T00:00:00.000Z";
+        let future = "2099-07-01T00:00:00.000Z";
+        let versions: Vec<Version> = serde_json::from_value(json!([
+            {"version": 1, "state": "destroyed", "created_at": past, "destroyed_at": past},
+            {"version": 2, "state": "destruction_scheduled", "created_at": past, "destroy_at": future},
+        ]))
+        .unwrap();
+        let text = versions_page(&versions).to_string();
+        let lines: Vec<Vec<_>> =
+            text.lines().map(|line| line.split_whitespace().collect()).collect();
+        assert_eq!(
+            lines[0].join(" "),
+            "VERSION STATE CREATED DESTROYED EXPOSED USES USED DESTROYS AT"
+        );
+        assert_eq!([lines[1][3], lines[1][7]], [past, "-"]);
+        assert_eq!([lines[2][3], lines[2][7]], ["-", future]);
+        assert!(!versions_page(&versions[..1]).to_string().contains("DESTROYS"));
     }
 
     #[test]
