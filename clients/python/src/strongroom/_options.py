@@ -43,11 +43,6 @@ class Changeable(TypedDict, total=False):
 
     description: str | None
     deletion_protection: bool | None
-    rotation_period: timedelta | None
-    rotation_jitter: timedelta | None
-    """Each rotation comes earlier by a random time up to this."""
-    retire_after: timedelta | None
-    """A version is disabled this long after it was replaced."""
     activate_at: datetime | None
     """Until then the key is `pre_active`."""
     deactivate_at: datetime | None
@@ -60,12 +55,28 @@ class Changeable(TypedDict, total=False):
     """What was used within this time is destroyed only with `force`."""
 
 
-class Creation(Changeable, total=False):
+class Rotating(TypedDict, total=False):
+    """The automatic rotation, which a linked key cannot have."""
+
+    rotation_period: timedelta | None
+    rotation_jitter: timedelta | None
+    """Each rotation comes earlier by a random time up to this."""
+    retire_after: timedelta | None
+    """A version is disabled this long after it was replaced."""
+
+
+class NewKey(Changeable, total=False):
+    """What a new key takes, whether it is created or linked."""
+
+    labels: Mapping[str, str] | None
+    idempotency_key: str | None
+
+
+class Creation(NewKey, Rotating, total=False):
     """What `keys.create` takes."""
 
     algorithm: Algorithm | None
     purpose: Purpose | None
-    labels: Mapping[str, str] | None
     export: Export | None
     """Whether the material may leave the cluster. It cannot be changed later."""
     exportable: bool | None
@@ -78,10 +89,9 @@ class Creation(Changeable, total=False):
     """With `context` or `convergent`, each operation needs a `context`, which selects a separate key."""
     public_key: str | None
     """A public key in PEM, for a key that only verifies and encrypts."""
-    idempotency_key: str | None
 
 
-class Update(Changeable, Conditions, total=False):
+class Update(Changeable, Rotating, Conditions, total=False):
     """What `keys.update` takes."""
 
     labels: Mapping[str, str | None] | None
@@ -111,19 +121,8 @@ class TokenObject(TypedDict, total=False):
     """The operators' `statement` and `signatures`, for a private key that the cluster has or once had."""
 
 
-class Linking(TokenObject, total=False):
-    """What `keys.link` takes. The other options mean the same as for `keys.create`."""
-
-    description: str | None
-    labels: Mapping[str, str] | None
-    deletion_protection: bool | None
-    activate_at: datetime | None
-    deactivate_at: datetime | None
-    expires_at: datetime | None
-    max_uses: int | None
-    max_bytes: int | None
-    destruction_unused_for: timedelta | None
-    idempotency_key: str | None
+class Linking(TokenObject, NewKey, total=False):
+    """What `keys.link` takes."""
 
 
 class VersionLinking(TokenObject, Conditions, total=False):
