@@ -2,8 +2,7 @@
 //! releases still work.
 //!
 //! The released interface is recorded in append-only lists in `tests/released/surface`.
-//! `docs/internals/testing.md` explains how a release extends them. The public items of the Rust
-//! packages are checked by `clients/rust/tests/released_api`, and the PKCS#11 library by
+//! `docs/internals/testing.md` explains how a release extends them. The PKCS#11 library is checked by
 //! `clients/pkcs11/src/released.rs`.
 
 mod protocols;
