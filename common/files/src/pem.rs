@@ -15,7 +15,7 @@ use der::{Decode, Header, Tag, Tagged};
 use zeroize::Zeroizing;
 
 use crate::foreign::{ForeignFormat, enter_sequence};
-use crate::text::decode_text;
+use crate::text::decode_with_replacement;
 use crate::{FileErrorKind, single};
 
 const LINE_LENGTH: usize = 64;
@@ -203,7 +203,8 @@ fn decode_pem_text(
     if der_sequence(bytes).is_some() {
         return Err(FileErrorKind::Binary(from_der));
     }
-    decode_text(bytes)
+    // Comments between the sections may use any encoding, and are ignored.
+    Ok(decode_with_replacement(bytes).0)
 }
 
 /// Whether the bytes start like a DER-encoded X.509 version 3 certificate.
@@ -342,6 +343,8 @@ mod tests {
         let utf16: Vec<_> =
             format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(private_key(&utf16).unwrap().as_str(), KEY);
+        let latin = [b"# T\xfcrk\n", KEY.as_bytes()].concat();
+        assert_eq!(private_key(&latin).unwrap().as_str(), KEY);
     }
 
     #[test]
@@ -369,7 +372,6 @@ mod tests {
                     .to_vec(),
                 "openssl pkcs12",
             ),
-            ([KEY.as_bytes(), b"# T\xfcrk\n"].concat(), "line 4 is not"),
         ] {
             let error = private_key(&bytes).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

@@ -1,6 +1,6 @@
 //! Decodes file contents as text.
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8};
+use encoding_rs::{Encoding, UTF_8};
 use zeroize::Zeroizing;
 
 use crate::FileErrorKind;
@@ -8,20 +8,25 @@ use crate::FileErrorKind;
 /// Decodes UTF-8, or UTF-16 if a byte-order mark says so, and removes the mark. Line endings are
 /// unchanged. Fails for invalid bytes, and for a NUL, which shows a binary file or unmarked UTF-16.
 pub fn decode_text(bytes: &[u8]) -> Result<Zeroizing<String>, FileErrorKind> {
-    let mut decoder = encoding(bytes).new_decoder_without_bom_handling();
-    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
-    // The decoder only fills this capacity. Reallocation would leave copies of a secret in memory.
-    let mut text =
-        Zeroizing::new(String::with_capacity(capacity.expect("the bytes fit in memory")));
-    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
-    let valid = text.split('\0').next().unwrap_or_default();
-    if result != DecoderResult::InputEmpty || valid.len() < text.len() {
-        return Err(FileErrorKind::NotText { line: valid.split('\n').count() });
+    let (text, has_invalid_bytes) = decode_with_replacement(bytes);
+    let is_invalid = |letter| letter == '\0' || (has_invalid_bytes && letter == '\u{fffd}');
+    match text.find(is_invalid) {
+        Some(at) => Err(FileErrorKind::NotText { line: text[..at].split('\n').count() }),
+        None => Ok(text),
     }
+}
+
+/// Like [`decode_text`], but replaces invalid bytes with U+FFFD, and returns whether there were any.
+pub(crate) fn decode_with_replacement(bytes: &[u8]) -> (Zeroizing<String>, bool) {
+    let mut decoder = encoding(bytes).new_decoder_without_bom_handling();
+    let capacity = decoder.max_utf8_buffer_length(bytes.len()).expect("the bytes fit in memory");
+    // The decoder only fills this capacity. Reallocation would leave copies of a secret in memory.
+    let mut text = Zeroizing::new(String::with_capacity(capacity));
+    let (_, _, has_invalid_bytes) = decoder.decode_to_string(bytes, &mut text, true);
     // A program that treats the mark as text adds another one when it saves the file.
     let mark_bytes = text.len() - text.trim_start_matches('\u{feff}').len();
     text.drain(..mark_bytes);
-    Ok(text)
+    (text, has_invalid_bytes)
 }
 
 /// Fails if a file begins with the byte-order mark of UTF-16. This is for files of unlimited size,
