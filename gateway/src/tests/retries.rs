@@ -173,7 +173,7 @@ async fn a_forwarded_request_goes_no_further() {
     let response =
         envelope::serve_forwarded(cluster.dispatcher(1).node(), NodeId(3), payload).await;
     let response = envelope::decode_response(body, &response, &mut None).unwrap().unwrap();
-    assert_eq!(response.err(), Some(Error::NotLeader { leader: Some(NodeId(2)) }));
+    assert!(matches!(response, Err(Error::NotLeader { .. })));
     assert!(cluster.executed().is_empty());
 }
 

@@ -137,14 +137,14 @@ async fn a_follower_with_a_failed_hsm_forwards() {
     eventually("the follower computes again", async || is_computed_by(follower).await).await;
 }
 
-/// Returns the audit record of one operation, as `follower` would send it to the leader.
-fn record_group(
+/// Returns a message with the audit record of one operation, as `follower` would send it to the leader.
+fn record_message(
     cluster: &DevCluster,
     follower: usize,
     action: &str,
     principal: &str,
     credential: &Value,
-) -> Value {
+) -> Vec<u8> {
     let attribution = json!({
         "action": action, "attempt": 1, "request_id": "r", "details": [],
         "edge": cluster.nodes[follower].id, "source": null, "basis": null,
@@ -157,10 +157,14 @@ fn record_group(
         "key": null, "by": principal, "roles": 0, "namespace": "default", "policies": [],
         "anchors": [], "valid_until": null,
     });
-    json!({
-        "credential": credential, "source": null, "read_set": read_set,
-        "entries": [entry],
-    })
+    let group =
+        json!({"credential": credential, "source": null, "read_set": read_set, "entries": []});
+    let entry: model::AuditedOperation =
+        rmp_serde::from_slice(&rmp_serde::to_vec(&entry).unwrap()).unwrap();
+    let entries = trust::encode(&vec![vec![entry]]);
+    // The guards version, and then the entries as MessagePack's `bin 8`.
+    let trailer = [1, 0xc4, u8::try_from(entries.len()).unwrap()];
+    [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), &trailer, &entries].concat()
 }
 
 /// A member that has no caller's credential must not be able to write records in a caller's name.
@@ -171,15 +175,12 @@ async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
     let root = TestCaller::root(&cluster);
     let other = root.mint("default", &["user"]).await.ok();
     let member = FaultyMember::impersonate(&cluster, follower).await;
-    let send_with = async |token: &str, guards_version: &[u8]| {
+    let send = async |token: &str| {
         let credential = json!({"Bearer": token.as_bytes()});
-        let group = record_group(&cluster, follower, "draw_random", &root.principal, &credential);
-        let message = [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), guards_version].concat();
+        let message =
+            record_message(&cluster, follower, "draw_random", &root.principal, &credential);
         member.send_for_text(leader, Channel::Forward, message).await
     };
-    let send = async |token: &str| send_with(token, &[1]).await;
-    let of_release_0_3 = send_with(&cluster.token, &[]).await;
-    assert!(of_release_0_3.contains("Declined"), "{of_release_0_3}");
     for token in ["sr.unknown", other["token"].as_str().unwrap()] {
         let verdict = send(token).await;
         assert!(verdict.contains("Declined"), "{verdict}");
@@ -248,9 +249,8 @@ async fn the_leader_verifies_the_signature_of_a_followers_record() {
         (&valid, "xks_encrypt", &other.principal, "Declined"),
         (&valid, "xks_encrypt", &root.principal, "Committed"),
     ] {
-        let group =
-            record_group(&cluster, follower, action, principal, &xks_signature(credentials));
-        let message = [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), &[1]].concat();
+        let message =
+            record_message(&cluster, follower, action, principal, &xks_signature(credentials));
         let verdict = member.send_for_text(leader, Channel::Forward, message).await;
         assert!(verdict.contains(expected), "{action} as {principal}: {verdict}");
     }

@@ -2,9 +2,10 @@
 
 use access_service::messages;
 use gateway::requests;
+use model::{CredentialRules, IssuerBody, IssuerConfig, PutIssuer, Records, view};
 use model_types::Span;
 use serde_json::{Value, json};
-use service_fixture::{Options, Outcome, TestNode, name};
+use service_fixture::{Outcome, TestNode, name};
 
 use crate::issuer::TestIssuer;
 use crate::support::parse;
@@ -153,17 +154,25 @@ fn settings_that_cannot_match_cause_a_warning() {
 
 #[test]
 fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
-    let node = TestNode::start_with(Options { format: 4, ..Options::default() });
+    let node = TestNode::start();
     let issuer = TestIssuer::register(&node);
     let by_email = json!({"subject": {"claim": "email"}});
-    let before = issuer.put(&by_email).unwrap();
-    assert!(before.warnings[0].contains("has not verified"));
-    issuer
-        .put(&json!({"options": {"require_groups": true}}))
-        .assert_error("wrong_state", "format 5");
-
+    issuer.put(&by_email).unwrap();
+    // Store the issuer again as format 4 did, which had no options.
+    let stored = |view: &dyn Records| {
+        let issuer = view::issuer(view, &name("corp")).unwrap().unwrap();
+        (issuer.configured, view::issuer_body(view, &issuer).unwrap())
+    };
+    let (_, IssuerBody { config, keys }) = node.pipeline().local.read(|view| stored(view));
+    let CredentialRules::JwtsWithOptions(jwts, _) = config.vouches else { panic!("no options") };
+    let config = IssuerConfig { vouches: CredentialRules::Jwts(jwts), ..config };
+    let old =
+        PutIssuer { name: name("corp"), config, keys: Some(keys), fetch: None, expected: None };
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
-    node.block_on(node.pipeline().system.commit(model::SwitchFormat { to: 5 }, deadline)).unwrap();
-    assert_eq!(issuer.put(&by_email).unwrap(), before);
+    node.block_on(node.pipeline().system.commit(pipeline::UncheckedChange(old), deadline)).unwrap();
+    let before = node.pipeline().local.read(|view| stored(view));
+
+    assert!(issuer.put(&by_email).unwrap().warnings[0].contains("has not verified"));
+    assert_eq!(node.pipeline().local.read(|view| stored(view)), before);
     assert!(check(&node, &issuer.jwt("1", json!({"email": "a@corp.test"}))).accepted);
 }

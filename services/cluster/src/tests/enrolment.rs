@@ -261,7 +261,7 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
             .is_empty()
     );
     let plain = send(&JoinRequest::Ask(Box::new(apply().ask))).await;
-    assert!(format!("{plain:?}").contains("must answer the HSM challenge"), "{plain:?}");
+    assert!(format!("{plain:?}").contains("must run a newer release"), "{plain:?}");
 
     let proved = prove(third.id, sealed).await;
     assert!(matches!(proved, JoinResponse::Pending { .. }), "{proved:?}");
