@@ -80,8 +80,11 @@ impl Proxy {
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
         let failed = |error: hyper::Error| with_cause(&error);
-        let handshake =
-            http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
+        let handshake = http1::Builder::new()
+            .title_case_headers(true)
+            .allow_spaces_after_header_name_in_responses(true)
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .handshake(TokioIo::new(stream));
         let (mut sender, connection) = handshake.await.map_err(failed)?;
         let upgrade = async {
             let response = sender.send_request(request).await.map_err(failed)?;
