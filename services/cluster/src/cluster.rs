@@ -400,7 +400,7 @@ impl ClusterServices {
         let spawn_once_migrated = |task| spawn(self.upgrade.once_migrated(task));
         let mut tasks = vec![
             spawn(self.upgrade.clone().run(campaign_delay).boxed()),
-            spawn_once_migrated(reconciler.run().boxed()),
+            spawn(reconciler.run().boxed()),
             spawn(self.condition.clone().warn_while_fenced().boxed()),
             spawn(self.condition.clone().warn_about_mismatches().boxed()),
             spawn(divergence.run().boxed()),

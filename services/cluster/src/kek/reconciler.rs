@@ -79,7 +79,10 @@ impl Reconciler {
             let worked = match self.observer.gather().await {
                 Ok(Some(observed)) => {
                     known = self.disconnect_removed(&observed, &known);
-                    self.run_next_step(&observed, &mut failures).await
+                    // Before the migration, only observe. The node then knows which KEKs it holds
+                    // by the time that it serves.
+                    self.handles.local.is_migrated()
+                        && self.run_next_step(&observed, &mut failures).await
                 }
                 Ok(None) => false,
                 Err(error) => {
