@@ -452,7 +452,7 @@ fn format(text: &str) -> Result<u16, InvalidValue> {
         // Ignoring the setting would take away the operator's way back to the older release.
         Ok(..FORMAT_SERVED) => Err(format!(
             "{range}, because this release serves no older state format. To keep that format, run \
-             the previous release. To migrate, which cannot be undone, remove the setting"
+             the previous release on every node. To migrate, which cannot be undone, remove the setting"
         )
         .into()),
         Ok(_) | Err(_) => Err(range.into()),

@@ -7,10 +7,9 @@
 
 mod migration;
 
-pub(crate) use migration::migration_reason;
+pub(crate) use migration::{check_joinable, migration_reason};
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -23,7 +22,6 @@ use tokio::time::Instant;
 
 use crate::handles::Handles;
 use crate::leadership::Leadership;
-use crate::lock::lock;
 use crate::peer::client::PeerClient;
 use crate::protocol::{MemberRequest, MemberResponse};
 use crate::status::condition::Warnings;
@@ -39,8 +37,6 @@ pub struct Upgrade {
     peer_client: PeerClient,
     leadership: Leadership,
     warnings: Warnings,
-    /// The newest state format of each member that responded to the last poll of the migration.
-    supported: Arc<Mutex<BTreeMap<NodeId, u16>>>,
     /// Set once the migration has stopped deciding whether this node campaigns.
     has_migrated: watch::Sender<bool>,
 }
@@ -93,7 +89,7 @@ impl Upgrade {
         warnings: Warnings,
     ) -> Self {
         let has_migrated = watch::Sender::default();
-        Self { handles, peer_client, leadership, warnings, supported: Arc::default(), has_migrated }
+        Self { handles, peer_client, leadership, warnings, has_migrated }
     }
 
     pub async fn wait_until_migrated(&self) {
@@ -113,18 +109,7 @@ impl Upgrade {
     /// Background task that migrates the cluster, and then switches to newer formats while this node
     /// leads. `campaign_delay` is how long a node that cannot migrate leaves elections to the others.
     pub(crate) async fn run(self, campaign_delay: Duration) {
-        let watch_members = async {
-            loop {
-                let supported = self.poll(RPC_TIMEOUT).await;
-                *lock(&self.supported) = supported;
-                pipeline::next_poll(POLL_INTERVAL).await;
-            }
-        };
-        tokio::select! {
-            biased;
-            () = self.migrate(campaign_delay) => {}
-            () = watch_members => {}
-        }
+        self.migrate(campaign_delay).await;
         self.has_migrated.send_replace(true);
         loop {
             if let Err(error) = self.switch_format().await {

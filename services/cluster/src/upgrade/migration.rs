@@ -1,14 +1,16 @@
 //! Brings the state of an older cluster to the format from which a node serves.
 //!
 //! The leader commits the steps that the state lacks, so any later leader can finish them. It starts
-//! only if a majority of the voters supports the format, because the others stop at the switch.
-//! Waiting for all members could last forever: a cluster that serves nothing cannot remove one.
+//! only if a majority of the voters runs this release, because older nodes stop at the switch. Nodes
+//! of 0.5 do not count, or one upgraded node could override another's `format_max`. Waiting for all
+//! members could last forever: a cluster that serves nothing cannot remove one.
 //!
 //! Without that majority, the older nodes must keep serving, so this node leaves elections to them.
 //! They cannot win if its log is the longest (Raft, section 5.4.1). It then leads as a last resort,
 //! until one of them has caught up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use model::{BeginAccess, BeginAudit, FORMAT_SERVED, MigrationStep, SwitchFormat, view};
@@ -20,6 +22,7 @@ use super::{COMMIT_TIMEOUT, POLL_INTERVAL, RPC_TIMEOUT, Upgrade};
 use crate::handles::{ClusterHandles, Handles};
 use crate::leadership::LAST_RESORT_INTERVAL;
 use crate::lock::lock;
+use crate::protocol::{MemberRequest, MemberResponse};
 use crate::status::condition::WarningKind;
 
 /// What a node does while the state is not migrated.
@@ -48,11 +51,21 @@ fn decide(Inputs { can_migrate, leads, is_last_resort }: Inputs) -> Action {
     }
 }
 
-/// Whether a majority of each set of voters supports the format. Joint consensus has two sets.
-fn has_majority(voter_sets: &[BTreeSet<NodeId>], supported: &BTreeMap<NodeId, u16>) -> bool {
-    let supports = |node: &&NodeId| supported.get(node).is_some_and(|max| *max >= FORMAT_SERVED);
+/// Whether `nodes` are a majority of each set of voters. Joint consensus has two sets.
+fn is_majority(nodes: &BTreeSet<NodeId>, voter_sets: &[BTreeSet<NodeId>]) -> bool {
     !voter_sets.is_empty()
-        && voter_sets.iter().all(|voters| voters.iter().filter(supports).count() * 2 > voters.len())
+        && voter_sets.iter().all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
+}
+
+/// Fails for a cluster that a new node could join, but never serve.
+pub(crate) fn check_joinable(format: u16) -> Result<(), String> {
+    if format >= FORMAT_SERVED {
+        return Ok(());
+    }
+    Err(format!(
+        "its cluster has state format {format}, and this release serves only from format \
+         {FORMAT_SERVED}: upgrade the cluster first, or join with its own release"
+    ))
 }
 
 /// Tells the operator why this node does not serve, if the cause is an older state format.
@@ -67,8 +80,8 @@ pub(crate) fn migration_reason(handles: &Handles) -> Option<String> {
         format!(
             "the cluster has state format {format}, and this release serves only from format \
              {FORMAT_SERVED}. The cluster migrates by itself once you restart all nodes together with \
-             this release. To upgrade one node at a time, put the previous release back on this node, \
-             and upgrade to 0.5.0 first"
+             this release. To avoid that downtime, put the previous release back on this node, and \
+             reach format {FORMAT_SERVED} with release 0.5.0 first"
         )
     })
 }
@@ -76,6 +89,27 @@ pub(crate) fn migration_reason(handles: &Handles) -> Option<String> {
 impl Upgrade {
     /// Returns once this node's state is migrated.
     pub(super) async fn migrate(&self, campaign_delay: Duration) {
+        // The poll can take a whole timeout, and must not delay a handover.
+        let upgraded = Mutex::default();
+        let keep_polling = async {
+            loop {
+                let members = self.upgraded_members().await;
+                *lock(&upgraded) = members;
+                pipeline::next_poll(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.act_until_migrated(&upgraded, campaign_delay) => {}
+            () = keep_polling => {}
+        }
+    }
+
+    async fn act_until_migrated(
+        &self,
+        upgraded: &Mutex<BTreeSet<NodeId>>,
+        campaign_delay: Duration,
+    ) {
         let local = &self.handles.local;
         let started_at = Instant::now();
         let mut had_leader_at = started_at;
@@ -90,7 +124,7 @@ impl Upgrade {
             }
             // An arbiter leads only as a last resort anyway, and has its own task for that.
             if !local.node().is_arbiter() {
-                let can_migrate = self.can_migrate(&lock(&self.supported));
+                let can_migrate = self.can_migrate(&lock(upgraded));
                 let is_last_resort = had_leader_at.elapsed() >= campaign_delay;
                 self.act(decide(Inputs { can_migrate, leads: local.is_leader(), is_last_resort }))
                     .await;
@@ -100,9 +134,19 @@ impl Upgrade {
         self.warnings.report(WarningKind::Upgrade, Ok::<_, &str>(()));
     }
 
-    fn can_migrate(&self, supported: &BTreeMap<NodeId, u16>) -> bool {
+    /// Returns this node, and the members that respond and run the same release.
+    async fn upgraded_members(&self) -> BTreeSet<NodeId> {
+        let me = self.handles.local.node();
+        let responses = self.peer_client.broadcast(|| MemberRequest::Status, RPC_TIMEOUT).await;
+        let others = responses.into_iter().filter(|(_, response)| {
+            matches!(response, Ok(MemberResponse::Status(status)) if status.version == me.version)
+        });
+        others.map(|(node, _)| node).chain([me.id]).collect()
+    }
+
+    fn can_migrate(&self, upgraded: &BTreeSet<NodeId>) -> bool {
         let replica = &self.handles.replica;
-        !replica.is_diverged() && has_majority(&replica.status().voters, supported)
+        !replica.is_diverged() && is_majority(upgraded, &replica.status().voters)
     }
 
     async fn act(&self, action: Action) {
@@ -127,7 +171,7 @@ impl Upgrade {
         match local.read(|view| view::next_migration_step(view))? {
             // The switch cannot be undone, so it does not rely on an earlier poll.
             Some(MigrationStep::SwitchFormat)
-                if self.can_migrate(&self.poll(RPC_TIMEOUT).await) =>
+                if self.can_migrate(&self.upgraded_members().await) =>
             {
                 system.commit(SwitchFormat { to: FORMAT_SERVED }, deadline).await
             }
@@ -162,20 +206,19 @@ mod tests {
     }
 
     #[test]
-    fn the_majority_counts_only_voters_that_support_the_format() {
-        for (case, voter_sets, supported, expected) in [
-            ("the only voter", &[&[1][..]][..], &[(1, 8)][..], true),
-            ("one is missing", &[&[1, 2, 3]], &[(1, 8), (2, 7)], true),
-            ("the first of three", &[&[1, 2, 3]], &[(1, 8), (2, 6), (3, 6)], false),
-            ("half", &[&[1, 2, 3, 4]], &[(1, 8), (2, 8), (3, 6)], false),
-            ("a learner", &[&[1, 2, 3]], &[(1, 8), (4, 8)], false),
-            ("one set of two", &[&[1, 2, 3], &[2, 3, 4]], &[(1, 8), (2, 8)], false),
-            ("no known voters", &[], &[(1, 8)], false),
+    fn a_majority_counts_only_voters_and_is_needed_in_each_set() {
+        let set = |nodes: &[u64]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        for (case, voter_sets, upgraded, expected) in [
+            ("the only voter", &[&[1][..]][..], &[1][..], true),
+            ("one is missing", &[&[1, 2, 3]], &[1, 2], true),
+            ("the first of three", &[&[1, 2, 3]], &[1], false),
+            ("half", &[&[1, 2, 3, 4]], &[1, 2], false),
+            ("a learner", &[&[1, 2, 3]], &[1, 4], false),
+            ("one set of two", &[&[1, 2, 3], &[2, 3, 4]], &[1, 2], false),
+            ("no known voters", &[], &[1], false),
         ] {
-            let voter_sets: Vec<_> =
-                voter_sets.iter().map(|set| set.iter().copied().map(NodeId).collect()).collect();
-            let supported = supported.iter().map(|(node, max)| (NodeId(*node), *max)).collect();
-            assert_eq!(has_majority(&voter_sets, &supported), expected, "{case}");
+            let voter_sets: Vec<_> = voter_sets.iter().map(|voters| set(voters)).collect();
+            assert_eq!(is_majority(&set(upgraded), &voter_sets), expected, "{case}");
         }
     }
 }

@@ -136,11 +136,7 @@ async fn rolling_from_0_4_stops_at_the_first_node() {
     cluster.terminate(0);
     cluster.set_program(&binary());
     cluster.respawn(0).await;
-    eventually("the new node explains why it does not serve", async || {
-        let log = fs::read_to_string(cluster.log_since_restart(0)).unwrap_or_default();
-        log.contains("the cluster has state format 6") && log.contains("upgrade to 0.5.0 first")
-    })
-    .await;
+    await_explanation(&cluster, 0).await;
     for probe in ["/v1/sys/ready", "/v1/sys/settled"] {
         assert_eq!(cluster.direct(0).send(Request::get(probe)).await.expect(probe).status, 503);
     }
@@ -178,4 +174,44 @@ async fn rolling_from_0_4_stops_at_the_first_node() {
     await_same_state(&cluster).await;
     let body = json!({"ciphertext": late["ciphertext"]});
     TestCaller::root(&cluster).at(2).send("POST /v1/keys/k/decrypt", body).await.ok();
+}
+
+/// Nodes of 0.5 support format 7, but one of them keeps the cluster at format 6 on purpose.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_new_node_does_not_override_a_format_max_of_0_5() {
+    let expectations = EMBEDDED_0_4.expectations();
+    let test = "one_new_node_does_not_override_a_format_max_of_0_5";
+    if !isolated::enter(module_path!(), test, expectations.at) {
+        return;
+    }
+    let old = Release::V0_5.program();
+    let archive = EMBEDDED_0_4.archive("-clean");
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = archive.unpack(folder.path()).join("n3/config.toml");
+    let text = fs::read_to_string(&config).expect("a configuration");
+    fs::write(config, text.replace("[node]", "[node]\nformat_max = 6")).expect("written");
+    let mut cluster = DevCluster::reopen_unpacked(&old, folder, &archive, &[]).await;
+    cluster.make_leader(2).await;
+    cluster.kill(0);
+    cluster.set_program(&binary());
+    cluster.respawn(0).await;
+    await_explanation(&cluster, 0).await;
+
+    // The new node gets the longest log, so it is elected once the leader is gone.
+    cluster.set_program(&old);
+    cluster.kill(1);
+    TestCaller::root(&cluster).at(2).key("default", json!({"name": "late"})).await;
+    cluster.kill(2);
+    cluster.restart(1).await;
+    assert_eq!(cluster.leader_among(&[1]).await, 1);
+    cluster.restart(2).await;
+    assert_eq!(cluster.direct(2).cluster().await.expect("the status").format, 6);
+}
+
+async fn await_explanation(cluster: &DevCluster, node: usize) {
+    eventually("the new node explains why it does not serve", async || {
+        let log = fs::read_to_string(cluster.log_since_restart(node)).unwrap_or_default();
+        log.contains("the cluster has state format 6") && log.contains("with release 0.5.0 first")
+    })
+    .await;
 }
