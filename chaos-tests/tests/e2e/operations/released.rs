@@ -4,6 +4,16 @@
 //! is opened in a network namespace with the clock set to just after it was archived: see
 //! [`chaos_tests::isolated`].
 
+/// Declares tests that each call one function with their own name, which [`isolated::enter`] needs.
+macro_rules! archive_tests {
+    ($($name:ident: $function:ident($($argument:expr),*);)*) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() {
+            $function(stringify!($name), $($argument),*).await;
+        }
+    )*};
+}
+
 pub(crate) mod certificates;
 mod expectations;
 mod make;
@@ -71,120 +81,30 @@ enum Replay {
     Released,
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_opens() {
-    reopen_stopped("a_stopped_cluster_opens", EMBEDDED_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_on_softhsm_opens() {
-    reopen_stopped("a_stopped_cluster_on_softhsm_opens", SOFTHSM_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_of_0_2_opens() {
-    reopen_stopped("a_stopped_cluster_of_0_2_opens", EMBEDDED_0_2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_of_0_3_opens() {
-    reopen_stopped("a_stopped_cluster_of_0_3_opens", EMBEDDED_0_3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_of_0_4_opens() {
-    reopen_stopped("a_stopped_cluster_of_0_4_opens", EMBEDDED_0_4).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_of_0_5_opens() {
-    reopen_stopped("a_stopped_cluster_of_0_5_opens", EMBEDDED_0_5).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_opens() {
-    reopen_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_on_softhsm_opens() {
-    reopen_killed("a_killed_cluster_on_softhsm_opens", SOFTHSM_0_1, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_2_opens() {
-    reopen_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_3_opens() {
-    reopen_killed("a_killed_cluster_of_0_3_opens", EMBEDDED_0_3, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_4_opens() {
-    reopen_killed("a_killed_cluster_of_0_4_opens", EMBEDDED_0_4, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_5_opens() {
-    reopen_killed("a_killed_cluster_of_0_5_opens", EMBEDDED_0_5, Replay::Current).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_of_0_5_opens_with_an_old_node() {
-    reopen_killed("a_killed_cluster_of_0_5_opens_with_an_old_node", EMBEDDED_0_5, Replay::Released)
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_opens_after_a_year() {
-    reopen_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_2_opens_after_a_year() {
-    reopen_after_a_year("a_cluster_of_0_2_opens_after_a_year", EMBEDDED_0_2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_3_opens_after_a_year() {
-    reopen_after_a_year("a_cluster_of_0_3_opens_after_a_year", EMBEDDED_0_3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_4_opens_after_a_year() {
-    reopen_after_a_year("a_cluster_of_0_4_opens_after_a_year", EMBEDDED_0_4).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_0_5_opens_after_a_year() {
-    reopen_after_a_year("a_cluster_of_0_5_opens_after_a_year", EMBEDDED_0_5).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_released_backup_restores() {
-    backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_0_2_restores() {
-    backup_restores("a_backup_of_0_2_restores", EMBEDDED_0_2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_0_3_restores() {
-    backup_restores("a_backup_of_0_3_restores", EMBEDDED_0_3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_0_4_restores() {
-    backup_restores("a_backup_of_0_4_restores", EMBEDDED_0_4).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_0_5_restores() {
-    backup_restores("a_backup_of_0_5_restores", EMBEDDED_0_5).await;
+archive_tests! {
+    a_stopped_cluster_opens: reopen_stopped(EMBEDDED_0_1);
+    a_stopped_cluster_on_softhsm_opens: reopen_stopped(SOFTHSM_0_1);
+    a_stopped_cluster_of_0_2_opens: reopen_stopped(EMBEDDED_0_2);
+    a_stopped_cluster_of_0_3_opens: reopen_stopped(EMBEDDED_0_3);
+    a_stopped_cluster_of_0_4_opens: reopen_stopped(EMBEDDED_0_4);
+    a_stopped_cluster_of_0_5_opens: reopen_stopped(EMBEDDED_0_5);
+    a_killed_cluster_opens: reopen_killed(EMBEDDED_0_1, Replay::Current);
+    a_killed_cluster_on_softhsm_opens: reopen_killed(SOFTHSM_0_1, Replay::Current);
+    a_killed_cluster_of_0_2_opens: reopen_killed(EMBEDDED_0_2, Replay::Current);
+    a_killed_cluster_of_0_3_opens: reopen_killed(EMBEDDED_0_3, Replay::Current);
+    a_killed_cluster_of_0_4_opens: reopen_killed(EMBEDDED_0_4, Replay::Current);
+    a_killed_cluster_of_0_5_opens: reopen_killed(EMBEDDED_0_5, Replay::Current);
+    a_killed_cluster_of_0_5_opens_with_an_old_node: reopen_killed(EMBEDDED_0_5, Replay::Released);
+    a_cluster_opens_after_a_year: reopen_after_a_year(EMBEDDED_0_1);
+    a_cluster_of_0_2_opens_after_a_year: reopen_after_a_year(EMBEDDED_0_2);
+    a_cluster_of_0_3_opens_after_a_year: reopen_after_a_year(EMBEDDED_0_3);
+    a_cluster_of_0_4_opens_after_a_year: reopen_after_a_year(EMBEDDED_0_4);
+    a_cluster_of_0_5_opens_after_a_year: reopen_after_a_year(EMBEDDED_0_5);
+    a_released_backup_restores: backup_restores(EMBEDDED_0_1);
+    a_backup_of_0_2_restores: backup_restores(EMBEDDED_0_2);
+    a_backup_of_0_3_restores: backup_restores(EMBEDDED_0_3);
+    a_backup_of_0_4_restores: backup_restores(EMBEDDED_0_4);
+    a_backup_of_0_5_restores: backup_restores(EMBEDDED_0_5);
 }
 
 async fn reopen_stopped(test: &str, fixture: Fixture) {

@@ -27,29 +27,12 @@ use crate::e2e::support::figure;
 
 const STEPS: [&str; 3] = ["SwitchFormat", "BeginAudit", "BeginAccess"];
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_0_1_migrates_while_leaders_die() {
-    migrate_while_leaders_die("release_0_1_migrates_while_leaders_die", EMBEDDED_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn softhsm_migrates_while_leaders_die() {
-    migrate_while_leaders_die("softhsm_migrates_while_leaders_die", SOFTHSM_0_1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_0_2_migrates_while_leaders_die() {
-    migrate_while_leaders_die("release_0_2_migrates_while_leaders_die", EMBEDDED_0_2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_0_3_migrates_while_leaders_die() {
-    migrate_while_leaders_die("release_0_3_migrates_while_leaders_die", EMBEDDED_0_3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_0_4_migrates_while_leaders_die() {
-    migrate_while_leaders_die("release_0_4_migrates_while_leaders_die", EMBEDDED_0_4).await;
+archive_tests! {
+    release_0_1_migrates_while_leaders_die: migrate_while_leaders_die(EMBEDDED_0_1);
+    softhsm_migrates_while_leaders_die: migrate_while_leaders_die(SOFTHSM_0_1);
+    release_0_2_migrates_while_leaders_die: migrate_while_leaders_die(EMBEDDED_0_2);
+    release_0_3_migrates_while_leaders_die: migrate_while_leaders_die(EMBEDDED_0_3);
+    release_0_4_migrates_while_leaders_die: migrate_while_leaders_die(EMBEDDED_0_4);
 }
 
 /// Migrates the stopped cluster without its third node, and the killed one with all nodes.
