@@ -72,15 +72,6 @@ pub(crate) fn pending_switch(
     Some(FormatSwitch { to, waits_for: members.filter_map(blocker).collect() })
 }
 
-/// Returns the newest format that all `members` support, if it is newer than `current`.
-fn next_format(
-    current: u16,
-    members: impl Iterator<Item = NodeId>,
-    supported: &BTreeMap<NodeId, u16>,
-) -> Option<u16> {
-    members.map(|node| supported.get(&node).copied()).min()?.filter(|format| *format > current)
-}
-
 impl Upgrade {
     pub(crate) fn new(
         handles: Handles,
@@ -128,7 +119,11 @@ impl Upgrade {
         let supported = self.poll(RPC_TIMEOUT).await;
         // List the members after the poll, so that one that has joined meanwhile blocks the switch.
         let members = self.peer_client.others().chain([local.node_id()]);
-        let Some(to) = next_format(current, members, &supported) else { return Ok(()) };
+        let switch = pending_switch(current, members, &supported);
+        let Some(FormatSwitch { to, .. }) = switch.filter(|switch| switch.waits_for.is_empty())
+        else {
+            return Ok(());
+        };
         self.handles.system.commit(SwitchFormat { to }, Instant::now() + COMMIT_TIMEOUT).await
     }
 
@@ -164,19 +159,5 @@ mod tests {
         let blocked = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));
         assert_eq!(blocked, Some(FormatSwitch { to: 2, waits_for }));
         assert_eq!(pending_switch(1, members(), &supported(&[(1, 1), (2, 1)])), None);
-    }
-
-    #[test]
-    fn a_switch_needs_every_member() {
-        for (case, supported, next) in [
-            ("all support it", &[(1, 8), (2, 8), (3, 8)][..], Some(8)),
-            ("one supports a later one", &[(1, 8), (2, 9), (3, 8)], Some(8)),
-            ("one is older", &[(1, 8), (2, 8), (3, 7)], None),
-            ("one is absent", &[(1, 8), (2, 8)], None),
-            ("a removed node is older", &[(1, 8), (2, 8), (3, 8), (4, 7)], Some(8)),
-        ] {
-            let supported = supported.iter().map(|(node, max)| (NodeId(*node), *max)).collect();
-            assert_eq!(next_format(7, (1..=3).map(NodeId), &supported), next, "{case}");
-        }
     }
 }

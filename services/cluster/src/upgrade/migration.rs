@@ -25,6 +25,9 @@ use crate::lock::lock;
 use crate::protocol::{MemberRequest, MemberResponse};
 use crate::status::condition::WarningKind;
 
+/// Nodes that restart together need a moment to find each other, which is no cause for a warning.
+const WARNING_DELAY: Duration = Duration::from_secs(2);
+
 /// What a node does while the state is not migrated.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Action {
@@ -117,8 +120,7 @@ impl Upgrade {
             if local.leader().is_some() {
                 had_leader_at = Instant::now();
             }
-            // Nodes that restart together need a moment to find each other, which is no cause for a warning.
-            if started_at.elapsed() > POLL_INTERVAL * 4 {
+            if started_at.elapsed() > WARNING_DELAY {
                 let reason = migration_reason(&self.handles);
                 self.warnings.report(WarningKind::Upgrade, reason.map_or(Ok(()), Err));
             }
