@@ -66,7 +66,7 @@ pub(crate) fn check_joinable(format: u16) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "its cluster has state format {format}, and this release serves only from format \
+        "the cluster has state format {format}, and this release serves only from format \
          {FORMAT_SERVED}: upgrade the cluster first, or join with its own release"
     ))
 }

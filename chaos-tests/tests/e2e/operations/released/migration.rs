@@ -9,6 +9,7 @@ use std::time::Duration;
 use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::isolated;
+use chaos_tests::joining_node::output_text;
 use client::{Client, Request};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ use super::{
     EMBEDDED_0_1, EMBEDDED_0_2, EMBEDDED_0_3, EMBEDDED_0_4, Fixture, SOFTHSM_0_1,
     await_newest_format, await_same_state, works_in_the_newest_format,
 };
+use crate::e2e::operations::join::join_token;
 use crate::e2e::support::audit::eventually;
 use crate::e2e::support::callers::TestCaller;
 use crate::e2e::support::figure;
@@ -126,6 +128,10 @@ async fn rolling_from_0_4_stops_at_the_first_node() {
     encrypt(&cluster, 0).await.assert_code("no_leader");
     serves(&cluster, 2).await;
     cluster.direct(1).transfer_leader(Some(cluster.nodes[0].id)).await.unwrap_err();
+
+    let token = join_token(&cluster, &["--name", "n4"]).await;
+    let refused = output_text(&cluster.start_joining_node("n4").await.join(&cluster, &token).await);
+    assert!(refused.contains("upgrade the cluster first"), "{refused}");
 
     // Only the new node has the last entries, so the old one cannot win until it has caught up.
     cluster.set_program(&old);

@@ -187,8 +187,9 @@ impl JoinClient<'_> {
         if let Err(newer) = model::check_format_supported(current, self.me.format_max) {
             return Ok(AttemptOutcome::Rejected(newer.to_string()));
         }
-        // The server may only be catching up, so this is no final rejection.
-        crate::upgrade::check_joinable(current).map_err(AttemptError::Unavailable)?;
+        if let Err(reason) = crate::upgrade::check_joinable(current) {
+            return Ok(AttemptOutcome::Rejected(reason));
+        }
         let changes = send_request(&server, &JoinRequest::Operators, deadline).await?;
         let JoinResponse::Operators { links } = changes else {
             return Err(AttemptError::Unexpected);
