@@ -127,13 +127,12 @@ impl TestCluster {
             assemble_with(home, slot, &me, FIRST_NODE, plan.cluster, roster, network, commit);
         let node = Box::pin(node).await.unwrap();
         let token = plan.token.clone();
-        Self {
-            dir,
-            operator,
-            token,
-            nodes: BTreeMap::from([(1, node)]),
-            used_join_tokens: BTreeMap::new(),
-        }
+        let nodes = BTreeMap::from([(1, node)]);
+        let cluster = Self { dir, operator, token, nodes, used_join_tokens: BTreeMap::new() };
+        // The background tasks have only just started, and must first find the KEK in the slot.
+        let is_fit = |cluster: &Self| cluster.nodes[&1].condition.is_fit_to_lead();
+        cluster.wait_until("the node can unwrap keys", is_fit).await;
+        cluster
     }
 
     async fn three_nodes() -> Self {
