@@ -7,7 +7,7 @@
 
 mod migration;
 
-pub(crate) use migration::{check_joinable, migration_reason};
+pub(crate) use migration::{join_refusal, migration_reason};
 
 use std::collections::BTreeMap;
 use std::time::Duration;

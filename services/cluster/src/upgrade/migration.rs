@@ -60,15 +60,14 @@ fn is_majority(nodes: &BTreeSet<NodeId>, voter_sets: &[BTreeSet<NodeId>]) -> boo
         && voter_sets.iter().all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
 }
 
-/// Fails for a cluster that a new node could join, but never serve.
-pub(crate) fn check_joinable(format: u16) -> Result<(), String> {
-    if format >= FORMAT_SERVED {
-        return Ok(());
-    }
-    Err(format!(
-        "the cluster has state format {format}, and this release serves only from format \
-         {FORMAT_SERVED}: upgrade the cluster first, or join with its own release"
-    ))
+/// Tells the operator why a new node must not join a cluster with this state format, if so.
+pub(crate) fn join_refusal(format: u16) -> Option<String> {
+    (format < FORMAT_SERVED).then(|| {
+        format!(
+            "the cluster has state format {format}, and this release serves only from format \
+             {FORMAT_SERVED}: upgrade the cluster first, or join with its own release"
+        )
+    })
 }
 
 /// Tells the operator why this node does not serve, if the cause is an older state format.

@@ -187,7 +187,7 @@ impl JoinClient<'_> {
         if let Err(newer) = model::check_format_supported(current, self.me.format_max) {
             return Ok(AttemptOutcome::Rejected(newer.to_string()));
         }
-        if let Err(reason) = crate::upgrade::check_joinable(current) {
+        if let Some(reason) = crate::upgrade::join_refusal(current) {
             return Ok(AttemptOutcome::Rejected(reason));
         }
         let changes = send_request(&server, &JoinRequest::Operators, deadline).await?;
