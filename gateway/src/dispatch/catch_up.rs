@@ -60,14 +60,10 @@ impl<N: Node> Dispatcher<N> {
 
     /// Fails if this node's state is not migrated, even after it has caught up with the leader.
     pub(crate) async fn check_migrated(&self, deadline: Instant) -> Result<(), GatewayError> {
-        if self.node().is_migrated() {
-            return Ok(());
-        }
-        let outcome = Box::pin(self.catch_up(Instant::now(), deadline)).await?;
-        match outcome {
-            _ if self.node().is_migrated() => Ok(()),
-            CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
-            CatchUpOutcome::Current => Err(GatewayError::NotMigrated),
+        if self.state_satisfies(|node| Ok(node.is_migrated()), deadline).await? {
+            Ok(())
+        } else {
+            Err(GatewayError::NotMigrated)
         }
     }
 
@@ -78,16 +74,28 @@ impl<N: Node> Dispatcher<N> {
         deadline: Instant,
     ) -> Result<Option<Error>, GatewayError> {
         let Some(needed) = action.required_format() else { return Ok(None) };
-        if self.node().state_format()? >= needed {
+        if self.state_satisfies(|node| Ok(node.state_format()? >= needed), deadline).await? {
             return Ok(None);
         }
-        // A node that has just joined reports an old format until it has the leader's state.
-        let outcome = Box::pin(self.catch_up(Instant::now(), deadline)).await?;
         let current = self.node().state_format()?;
+        Ok(Some(Reject::NeedsFormat { needed, current }.into()))
+    }
+
+    /// Checks a condition on this node's state. Before it answers `false`, it catches up with the
+    /// leader, because a node that has just joined has an old state. It fails if there is no leader.
+    async fn state_satisfies(
+        &self,
+        condition: impl Fn(&N) -> Result<bool, Error>,
+        deadline: Instant,
+    ) -> Result<bool, GatewayError> {
+        if condition(self.node())? {
+            return Ok(true);
+        }
+        let outcome = Box::pin(self.catch_up(Instant::now(), deadline)).await?;
         match outcome {
-            _ if current >= needed => Ok(None),
+            _ if condition(self.node())? => Ok(true),
             CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
-            CatchUpOutcome::Current => Ok(Some(Reject::NeedsFormat { needed, current }.into())),
+            CatchUpOutcome::Current => Ok(false),
         }
     }
 }
