@@ -95,7 +95,7 @@ pub enum Fault {
     Paused,
     /// The node's state is from an older release, and stays so.
     NotMigrated,
-    /// The node's state has format 3. It stands for any format that lacks an action.
+    /// The node reports state format 3, so that it rejects newer actions.
     OldFormat,
 }
 

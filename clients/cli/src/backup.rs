@@ -161,7 +161,7 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     let request = MakeBackup { recipients };
     let file = options.out.file_name().filter(|name| *name != STDIO_PATH);
     let file = file.map(OsStr::to_string_lossy);
-    // The cluster rejects other names, and the backup matters more than its name.
+    // Omit a file name that the cluster would reject, so that the backup is still made.
     let file = file.filter(|name| name.len() <= BACKUP_FILE_NAME_MAX && is_plain_line(name));
     let download = client.backup(&request, file.as_deref()).await;
     spinner.finish_and_clear();

@@ -27,7 +27,8 @@ use crate::node::Node;
 /// The first byte of a message with audit records on the forwarding channel between nodes.
 pub const AUDIT_RECORDS_PREFIX: u8 = 6;
 
-/// Follows the groups in a message. A leader of release 0.5 declines records without it.
+/// The byte after the list of [`RecordGroup`]s in a message. A leader of release 0.5 declines
+/// records without it.
 const GUARDS_VERSION: u8 = 1;
 
 /// While this many messages await their verdicts, the next one collects records. The leader's cost

@@ -65,7 +65,8 @@ impl MemberBackups {
             chain_status: chain_status.into(),
             backup_failed: Notify::new(),
         };
-        // The leader must not find this node without its backups, or it would ask for a new one.
+        // List the existing backups before this node reports its status. Otherwise the leader would
+        // conclude that there are none, and start an unnecessary full backup.
         let destination = &member.writer.schedule.destination;
         if destination.as_folder().is_some()
             && let Ok(inventory) = Inventory::read(destination, &member.writer.service.recorder)

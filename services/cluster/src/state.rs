@@ -29,7 +29,7 @@ pub struct TombstonePage {
     pub tombstones: Vec<Tombstone>,
     /// The page token for the next page, if there is one.
     pub last: Option<String>,
-    /// Always true. A follower of release 0.5 would otherwise give the list an older version.
+    /// Always true. If it were false, a follower of release 0.5 would write a version 1 tombstone list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_phases: bool,
 }

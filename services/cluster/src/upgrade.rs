@@ -37,7 +37,8 @@ pub struct Upgrade {
     peer_client: PeerClient,
     leadership: Leadership,
     warnings: Warnings,
-    /// Set once the migration has stopped deciding whether this node campaigns.
+    /// Set once the migration task has ended. The fitness monitor must not start earlier, because both
+    /// set whether this node may campaign.
     has_migrated: watch::Sender<bool>,
 }
 

@@ -93,7 +93,6 @@ impl AccessService {
                 next_page_token: next.map(hex::encode),
             })
         };
-        // Before this, tokens have no role bindings, so a restore would treat those as revoked.
         self.requests.read::<ReadCluster, _>(request, read).await
     }
 }

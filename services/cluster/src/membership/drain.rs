@@ -186,7 +186,8 @@ impl DrainCoordinator {
         Ok(is_removed.then(|| blocked_by("it is no longer expected, and is being removed first")))
     }
 
-    /// Decides locally whether this node may stop, when no leader responds. It may only if all do.
+    /// Decides locally whether this node may stop, when no leader responds. It may stop only if
+    /// all running voters are stopping too.
     async fn decide_locally(&self) -> Result<DrainResponse, Error> {
         let mut tracker = self.tracker.lock().await;
         let me = self.handles.local.node_id();

@@ -1,6 +1,6 @@
 //! Tells how a node protects the KEK.
 //!
-//! The word travels at the end of the slot's description.
+//! A node appends the kind of protection to the description of its slot, which it sends to its peers.
 
 use hsm::SlotInfo;
 use values::KekProtection;

@@ -91,7 +91,7 @@ pub(crate) fn migration_reason(handles: &Handles) -> Option<String> {
 impl Upgrade {
     /// Returns once this node's state is migrated.
     pub(super) async fn migrate(&self, campaign_delay: Duration) {
-        // The poll can take a whole timeout, and must not delay a handover.
+        // Poll concurrently, so that an unreachable member cannot delay a leadership transfer.
         let upgraded = Mutex::default();
         let keep_polling = async {
             loop {
@@ -170,7 +170,7 @@ impl Upgrade {
         local.barrier().await?;
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         match local.read(|view| view::next_migration_step(view))? {
-            // The switch cannot be undone, so it does not rely on an earlier poll.
+            // The switch cannot be undone, so poll the members again just before it.
             Some(MigrationStep::SwitchFormat)
                 if self.can_migrate(&self.upgraded_members().await) =>
             {

@@ -57,7 +57,8 @@ impl NoProxy {
 impl Proxy {
     pub(crate) fn applies_to(&self, host: &str) -> bool {
         let exceptions: Vec<_> = self.exceptions.iter().map(|entry| entry.0.as_str()).collect();
-        // The matcher only decides whether a proxy is used, so any address serves.
+        // `Matcher` needs a proxy address, but only its `NO_PROXY` rules are used, so this one is a
+        // placeholder.
         let matcher = Matcher::builder().all("proxy").no(exceptions.join(",")).build();
         let target = format!("https://{}", authority(host, 443)).parse().ok();
         target.is_none_or(|target| matcher.intercept(&target).is_some())

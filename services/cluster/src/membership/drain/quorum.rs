@@ -58,7 +58,7 @@ impl VoterStatuses {
             let intent = match reported.get(&node) {
                 _ if tracker.is_granted(node) => DrainPhase::Stopping,
                 Some(reported) => reported.intent,
-                // The member reported its status but not its intent, so assume the worst.
+                // The member is draining but did not answer the drain poll, so assume that it stops.
                 None if phase == Some(Phase::Draining) => DrainPhase::Stopping,
                 None => DrainPhase::Idle,
             };
