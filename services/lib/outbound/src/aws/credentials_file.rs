@@ -26,7 +26,7 @@ pub enum CredentialsFileError {
         "must have a heading such as `[default]`, followed by `name = value` lines: see line {0}"
     )]
     Syntax(usize),
-    #[error("has `{0}`, but must contain only static keys")]
+    #[error("has `{0}` in the chosen profile, which must contain only static keys")]
     Unsupported(&'static str),
     #[error("has no profile `[{0}]`")]
     NoProfile(String),
@@ -42,15 +42,14 @@ type Profile<'a> = BTreeMap<String, &'a str>;
 pub(crate) fn parse(bytes: &[u8], name: Option<&str>) -> Result<Credentials, CredentialsFileError> {
     let text = files::decode_text(bytes).map_err(|_| CredentialsFileError::NotText)?;
     let mut profiles = profiles(&text)?;
-    // A person who names a profile may keep others in the same file for other programs.
     profiles.retain(|candidate, _| name.is_none_or(|name| name == *candidate));
-    let is_set = |setting: &&str| profiles.values().any(|profile| profile.contains_key(*setting));
-    if let Some(setting) = UNSUPPORTED.into_iter().find(is_set) {
-        return Err(CredentialsFileError::Unsupported(setting));
-    }
     let name = name.unwrap_or("default");
     let profile = if profiles.len() == 1 { profiles.values().next() } else { profiles.get(name) };
     let profile = profile.ok_or_else(|| CredentialsFileError::NoProfile(name.to_owned()))?;
+    // The other profiles may belong to other programs.
+    if let Some(setting) = UNSUPPORTED.into_iter().find(|setting| profile.contains_key(*setting)) {
+        return Err(CredentialsFileError::Unsupported(setting));
+    }
     let optional = |setting: &str| profile.get(setting).copied().filter(|value| !value.is_empty());
     let required = |setting| optional(setting).ok_or(CredentialsFileError::Missing(setting));
     let key_id = required("aws_access_key_id")?;
@@ -106,7 +105,8 @@ mod tests {
             ("[a]\naws_session_token=t\n[default]\nKEYS", None, keys(None)),
             ("[a]\nKEYSaws_secret_access_key = #s;e= # note", None, keys(None)),
             ("[a]\nKEYS[default]\nsso_session=x", Some("a"), keys(None)),
-            ("[default]\nKEYS[a]\nsso_session=x", None, Err(Unsupported("sso_session"))),
+            ("[default]\nKEYS[a]\nrole_arn=x", None, keys(None)),
+            ("[default]\nKEYSrole_arn=x\n[a]\nKEYS", None, Err(Unsupported("role_arn"))),
             ("[a]\nKEYScredential_process=x", Some("a"), Err(Unsupported("credential_process"))),
             ("[a]\nKEYS[b]\nKEYS", None, Err(NoProfile("default".into()))),
             ("[default]\nKEYS", Some("a"), Err(NoProfile("a".into()))),
