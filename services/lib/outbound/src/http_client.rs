@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioTimer;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zeroize::Zeroizing;
 
@@ -118,8 +119,7 @@ impl Pool {
         let head_timeout = limits.silence + transfer_time(request.body().len());
         let response = within(head_timeout, self.client.request(request.map(Full::new))).await?;
         let (head, body) = response.map_err(|error| send_error(&error))?.into_parts();
-        let body_timeout = limits.silence + transfer_time(limits.response_bytes);
-        match within(body_timeout, read_body(body, limits)).await? {
+        match read_body(body, limits).await {
             Err(timeout @ SendError::Timeout(_)) => Err(timeout),
             body => Ok(Response::from_parts(head, body)),
         }
@@ -138,7 +138,12 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Cancell
 async fn read_body(mut body: Incoming, limits: Limits) -> Result<Bytes, SendError> {
     // A small response may contain a secret, of which a growing buffer would leave copies.
     let mut bytes = Zeroizing::new(Vec::with_capacity(SMALL_RESPONSE_BYTES));
-    while let Some(frame) = within(limits.silence, body.frame()).await? {
+    let started = Instant::now();
+    loop {
+        // Only bytes that have arrived earn more time, so a trickle ends almost as soon as silence.
+        let allowed = limits.silence + transfer_time(bytes.len());
+        let next = timeout_at(started + allowed, within(limits.silence, body.frame())).await;
+        let Some(frame) = next.map_err(|_| SendError::Timeout(allowed))?? else { break };
         let data = frame.map_err(|_| SendError::BrokenOff)?.into_data().unwrap_or_default();
         if bytes.len() + data.len() > limits.response_bytes {
             return Err(SendError::TooLong(limits.response_bytes));
@@ -161,7 +166,7 @@ pub(crate) fn with_cause(error: &dyn std::error::Error) -> io::Error {
 #[cfg(test)]
 mod tests {
     use http::Method;
-    use tokio::io::AsyncReadExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
     use tokio::time;
 
@@ -186,6 +191,26 @@ mod tests {
         assert!(matches!(result, Err(SendError::Timeout(_))), "{result:?}");
         time::sleep(Duration::from_secs(1)).await;
         assert!(body.is_unique(), "the connection's task must have ended");
+    }
+
+    #[tokio::test]
+    async fn a_trickling_body_times_out_although_it_is_never_silent() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint: Endpoint =
+            format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let client = HttpClient::new(endpoint.clone(), None, None);
+        let request = endpoint.request(Method::GET, "/").body(Bytes::new()).unwrap();
+        let trickle = async {
+            let mut stream = listener.accept().await.unwrap().0;
+            stream.read_u8().await.unwrap();
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 300\r\n\r\n").await.unwrap();
+            while stream.write_all(b" ").await.is_ok() {
+                time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let limits = Limits { silence: Duration::from_millis(500), response_bytes: 8 << 20 };
+        let (result, ()) = tokio::join!(client.send(request, limits), trickle);
+        assert!(matches!(result, Err(SendError::Timeout(_))), "{result:?}");
     }
 
     #[tokio::test]
