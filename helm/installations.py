@@ -346,6 +346,8 @@ INSTALLATIONS: dict[str, Installation] = {
                     "bucket": "kms-backups",
                     "prefix": "r&d/kms/",
                     "endpoint": "https://s3.example:9000",
+                    "serverSideEncryption": "aws:kms",
+                    "kmsKeyId": "alias/backups",
                     "caSecretName": "s3-ca",
                     "role": "arn:aws:iam::111122223333:role/backup",
                     "audience": "s3.example",

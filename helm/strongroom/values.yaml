@@ -252,7 +252,8 @@ storage: {}
 
 # Backups. Set `interval`, `recipients` (public keys) and one destination:
 # - `s3`, with `bucket`, `prefix`, `region`, `endpoint` and `caSecretName`. For credentials, set either `secretName`,
-#   or `role` and optionally `audience` and `authEndpoint`. See README.md.
+#   or `role` and optionally `audience` and `authEndpoint`. See README.md. If the bucket's policy demands it, set
+#   `serverSideEncryption` and `kmsKeyId`. Neither that key nor a volume's key may come from this cluster.
 # - `volume`, a volume source that every pod can write to, such as `nfs` or `persistentVolumeClaim`, with `keep`.
 # Changes between full backups are stored within seconds, unless you set `continuous: false`. The audit log is also
 # archived and never deleted, unless you set `audit: false`.

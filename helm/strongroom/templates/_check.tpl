@@ -26,6 +26,9 @@ reasons at once.
 {{- if eq (empty .secretName) (empty .role) -}}
 {{- $reasons = append $reasons "backup.s3 must have exactly one source of credentials: secretName or role" -}}
 {{- end -}}
+{{- if and .kmsKeyId (not (hasPrefix "aws:kms" (.serverSideEncryption | default ""))) -}}
+{{- $reasons = append $reasons "backup.s3.kmsKeyId requires serverSideEncryption: aws:kms or aws:kms:dsse" -}}
+{{- end -}}
 {{- if not (or .region .endpoint) -}}
 {{- $reasons = append $reasons "backup.s3 must have a region, an endpoint or both" -}}
 {{- end -}}

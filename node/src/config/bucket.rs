@@ -2,7 +2,10 @@
 
 use std::str::FromStr;
 
-use outbound::{BucketConfig, CredentialsSource, DestinationError, Endpoint, Proxy, WebIdentity};
+use outbound::{
+    BucketConfig, CredentialsSource, DestinationError, EncryptionAlgorithm, Endpoint,
+    EndpointVariant, Proxy, ServerSideEncryption, WebIdentity,
+};
 
 use super::reader::{ConfigReader, Section};
 use super::values::{InvalidValue, path};
@@ -21,6 +24,7 @@ pub(super) fn read<'a>(
     } else {
         reader.required(&mut section, "region", parse)
     };
+    let encryption = encryption(reader, &mut section);
     let ca_file = reader.optional(&mut section, "ca_file", path);
     let credentials = aws_credentials(reader, &mut section, "backup.s3");
     reader.finish(section);
@@ -29,10 +33,27 @@ pub(super) fn read<'a>(
         prefix,
         region: region?,
         endpoint,
+        variant: EndpointVariant::default(),
+        encryption,
         ca_file,
         credentials: credentials?,
+        auth_proxy: proxy.clone(),
         proxy,
     })
+}
+
+fn encryption<'a>(
+    reader: &mut ConfigReader<'a>,
+    section: &mut Section<'a>,
+) -> Option<ServerSideEncryption> {
+    let algorithm = reader.optional(section, "server_side_encryption", parse);
+    let kms_key = reader.optional(section, "kms_key_id", |text| {
+        if !algorithm.is_some_and(EncryptionAlgorithm::uses_kms) {
+            return Err(r#"requires `server_side_encryption = "aws:kms"` or "aws:kms:dsse""#.into());
+        }
+        parse(text)
+    });
+    Some(ServerSideEncryption { algorithm: algorithm?, kms_key })
 }
 
 /// Reads the one source of AWS credentials in the section called `name`.

@@ -1,6 +1,7 @@
 //! One interface to a folder or a bucket. In both, a file appears whole or not at all.
 
 mod bucket;
+mod duplicate;
 mod folder;
 
 use std::fmt;
@@ -102,6 +103,9 @@ impl Destination {
 
     /// Stores a file durably, and returns its size. `writer` names the temporary file, so it must
     /// differ between all nodes and clusters that use the destination.
+    ///
+    /// An existing file is never replaced, so a path must always stand for the same plaintext. If
+    /// that file's size fits this plaintext, the write succeeds and returns the existing size.
     pub fn write(&self, path: &str, writer: &str, fill: Fill<'_>) -> io::Result<u64> {
         match &self.0 {
             Kind::Folder(folder) => folder::write(&RealFiles, &folder.join(path), writer, fill),

@@ -2,6 +2,7 @@
 
 pub(crate) mod credentials;
 pub(crate) mod credentials_file;
+pub(crate) mod endpoints;
 pub(crate) mod error;
 pub(crate) mod signature;
 pub(crate) mod web_identity;
@@ -10,7 +11,6 @@ pub(crate) mod xml;
 use std::str::FromStr;
 use std::time::SystemTime;
 
-use crate::endpoint::Endpoint;
 use crate::error::DestinationError;
 
 /// The name of a region. The default is `us-east-1`, which servers without regions expect.
@@ -20,12 +20,6 @@ pub struct Region(String);
 impl Region {
     pub(crate) fn as_str(&self) -> &str {
         &self.0
-    }
-
-    /// AWS's own endpoint for `service` in this region.
-    pub(crate) fn endpoint(&self, service: &str) -> Endpoint {
-        let domain = if self.0.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-        Endpoint::https(&format!("{service}.{}.{domain}", self.0))
     }
 }
 

@@ -1,7 +1,8 @@
-//! A client for an S3-compatible bucket. It writes, reads and lists objects, and cannot delete them.
+//! A client for an S3-compatible bucket. It creates, reads and lists objects, and cannot delete them.
 
 mod client;
 pub(crate) mod config;
+pub(crate) mod encryption;
 mod environment;
 pub(crate) mod error;
 pub(crate) mod listing;
@@ -15,11 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Method;
-use http::header::ETAG;
+use http::header::{CONTENT_RANGE, ETAG};
+use http::{Method, Response};
+use tokio::time::{Instant, timeout_at};
 
 use self::client::{Call, Client};
 use self::config::BucketConfig;
+use self::encryption::ServerSideEncryption;
 use self::error::BucketError;
 use self::listing::{Listing, parse_page};
 use crate::aws::xml;
@@ -28,6 +31,10 @@ use crate::http_client::Limits;
 const READ_BYTES_MAX: usize = 16 << 20;
 /// A page has up to 1,000 keys of 1,024 bytes, which encoding can make three times as long.
 const LIST_LIMITS: Limits = Limits { silence: Duration::from_secs(20), response_bytes: 4 << 20 };
+/// The limits of a whole listing, which allow for about two million entries.
+const LIST_PAGES_MAX: usize = 2_000;
+const LIST_MEMORY_BYTES_MAX: usize = 256 << 20;
+const LIST_TIMEOUT: Duration = Duration::from_mins(10);
 /// A server may need minutes to join the parts of an upload.
 const COMPLETE_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -39,7 +46,16 @@ const COMPLETE_TIMEOUT: Duration = Duration::from_mins(5);
 pub struct Bucket {
     name: String,
     prefix: String,
+    encryption: Option<ServerSideEncryption>,
     client: Arc<Client>,
+}
+
+/// A part of an object, and what the server said about the whole object when it sent the part.
+#[derive(Debug)]
+pub struct ObjectRange {
+    pub bytes: Bytes,
+    pub etag: Option<String>,
+    pub object_bytes: Option<u64>,
 }
 
 impl Bucket {
@@ -47,16 +63,28 @@ impl Bucket {
     pub fn new(config: BucketConfig) -> Self {
         let name = config.bucket.0.clone();
         let prefix = config.prefix.0.clone();
-        Self { name, prefix, client: Client::new(config).into() }
+        let encryption = config.encryption.clone();
+        Self { name, prefix, encryption, client: Client::new(config).into() }
     }
 
-    /// Stores an object, which appears whole or not at all.
+    /// Stores an object, which appears whole or not at all. If the name is taken, a server that
+    /// supports conditional writes [rejects it](BucketError::may_be_duplicate).
     pub async fn put(&self, name: &str, body: Bytes) -> Result<(), BucketError> {
-        self.store(&Call { body, ..self.call("PutObject", Method::PUT, name) }).await.map(drop)
+        let headers = self.encryption_headers();
+        let call = Call { headers, body, ..self.call("PutObject", Method::PUT, name) };
+        self.etag(&call, &self.client.create(&call).await?).map(drop)
+    }
+
+    /// Returns an object's size, or `None` if it does not exist. Needs only the permission to list.
+    pub async fn size(&self, name: &str) -> Result<Option<u64>, BucketError> {
+        let key = format!("{}{name}", self.prefix);
+        let (folder, file) = key.split_at(key.rfind('/').map_or(0, |slash| slash + 1));
+        let listing = self.list_keys(folder, &key, None).await?;
+        Ok(listing.files.into_iter().find(|(name, _)| name == file).map(|(_, bytes)| bytes))
     }
 
     /// Reads exactly `range`, which must have 1 byte to 16 MiB and lie within the object.
-    pub async fn get(&self, name: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
+    pub async fn get(&self, name: &str, range: Range<u64>) -> Result<ObjectRange, BucketError> {
         let Ok(length @ 1..=READ_BYTES_MAX) =
             usize::try_from(range.end.saturating_sub(range.start))
         else {
@@ -68,7 +96,11 @@ impl Bucket {
             ..self.call("GetObject", Method::GET, name)
         };
         call.limits.response_bytes += length;
-        Ok(self.client.send(&call).await?.into_body())
+        let (head, bytes) = self.client.send(&call).await?.into_parts();
+        let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+        let object_bytes =
+            header(CONTENT_RANGE).and_then(|range| range.rsplit_once('/')?.1.parse().ok());
+        Ok(ObjectRange { bytes, etag: header(ETAG).map(str::to_owned), object_bytes })
     }
 
     /// Lists a subfolder, or the prefix itself if `folder` is empty. With `start_after`, it lists
@@ -80,11 +112,28 @@ impl Bucket {
     ) -> Result<Listing, BucketError> {
         let separator = if folder.is_empty() { "" } else { "/" };
         let prefix = format!("{}{folder}{separator}", self.prefix);
-        let mut position = start_after.map(|name| ("start-after", format!("{prefix}{name}")));
+        let after = start_after.map(|name| format!("{prefix}{name}"));
+        Ok(self.list_keys(&prefix, &prefix, after).await?.sorted_after(start_after))
+    }
+
+    /// Lists the keys that start with `prefix`, and returns their names relative to `folder`.
+    async fn list_keys(
+        &self,
+        folder: &str,
+        prefix: &str,
+        start_after: Option<String>,
+    ) -> Result<Listing, BucketError> {
+        let too_long = |limit| BucketError::ListingTooLong {
+            folder: format!("s3://{}/{folder}", self.name),
+            limit,
+        };
+        let deadline = Instant::now() + LIST_TIMEOUT;
+        let mut position = start_after.map(|key| ("start-after", key));
         let mut seen_tokens = BTreeSet::new();
         let mut listing = Listing::default();
-        loop {
-            let mut query = vec![("list-type", "2"), ("delimiter", "/"), ("prefix", &*prefix)];
+        let mut memory_bytes = 0;
+        for _ in 0..LIST_PAGES_MAX {
+            let mut query = vec![("list-type", "2"), ("delimiter", "/"), ("prefix", prefix)];
             // Another program's key may have characters that XML cannot represent.
             query.push(("encoding-type", "url"));
             query.extend(position.as_ref().map(|(name, value)| (*name, &**value)));
@@ -94,24 +143,31 @@ impl Bucket {
                 limits: LIST_LIMITS,
                 ..Call::default()
             };
-            let response = self.client.send(&call).await?;
-            let page = parse_page(response.body(), &prefix)
+            let response = timeout_at(deadline, self.client.send(&call))
+                .await
+                .map_err(|_| too_long(format!("{} minutes", LIST_TIMEOUT.as_secs() / 60)))??;
+            let page = parse_page(response.body(), folder)
                 .ok_or_else(|| self.client.invalid_response(&call, "list of objects"))?;
+            memory_bytes += page.memory_bytes();
+            if memory_bytes > LIST_MEMORY_BYTES_MAX {
+                return Err(too_long(format!("{} MiB", LIST_MEMORY_BYTES_MAX >> 20)));
+            }
             listing.files.extend(page.entries.files);
             listing.folders.extend(page.entries.folders);
-            let Some(token) = page.next else { break };
+            let Some(token) = page.next else { return Ok(listing) };
             if !seen_tokens.insert(token.clone()) {
                 return Err(self.client.invalid_response(&call, "continuation token"));
             }
             position = Some(("continuation-token", token));
         }
-        Ok(listing.sorted_after(start_after))
+        Err(too_long(format!("{LIST_PAGES_MAX} pages")))
     }
 
     /// Starts a multipart upload, and returns its ID.
     pub async fn begin_upload(&self, name: &str) -> Result<String, BucketError> {
         let call = Call {
             query: &[("uploads", "")],
+            headers: self.encryption_headers(),
             ..self.call("CreateMultipartUpload", Method::POST, name)
         };
         let response = self.client.send(&call).await?;
@@ -132,10 +188,11 @@ impl Bucket {
         let number = number.to_string();
         let query = &[("partNumber", &*number), ("uploadId", upload)];
         let call = self.call("UploadPart", Method::PUT, name);
-        self.store(&Call { query, body, is_part_of_transfer: true, ..call }).await
+        let call = Call { query, body, is_part_of_transfer: true, ..call };
+        self.etag(&call, &self.client.send(&call).await?)
     }
 
-    /// Joins the parts, which makes the object appear. `etags` starts with that of part 1.
+    /// Joins the parts, which makes the object appear, unless it exists. `etags` starts with that of part 1.
     pub async fn complete_upload(
         &self,
         name: &str,
@@ -146,9 +203,10 @@ impl Bucket {
             query: &[("uploadId", upload)],
             body: list_of_parts(etags).into(),
             limits: Limits { silence: COMPLETE_TIMEOUT, ..Limits::default() },
+            is_part_of_transfer: true,
             ..self.call("CompleteMultipartUpload", Method::POST, name)
         };
-        let response = self.client.send(&call).await?;
+        let response = self.client.create(&call).await?;
         xml::parse(response.body())
             .and_then(|document| xml::find(&document, "CompleteMultipartUploadResult").map(drop))
             .ok_or_else(|| self.client.invalid_response(&call, "result"))
@@ -164,9 +222,12 @@ impl Bucket {
         Call { operation, method, key: Some(format!("{}{name}", self.prefix)), ..Call::default() }
     }
 
+    fn encryption_headers(&self) -> Vec<(&'static str, &str)> {
+        self.encryption.as_ref().map(ServerSideEncryption::headers).unwrap_or_default()
+    }
+
     /// Requires an entity tag, because a web server at a wrong endpoint may accept any request.
-    async fn store(&self, call: &Call<'_>) -> Result<String, BucketError> {
-        let response = self.client.send(call).await?;
+    fn etag(&self, call: &Call<'_>, response: &Response<Bytes>) -> Result<String, BucketError> {
         let etag = response.headers().get(ETAG).and_then(|etag| etag.to_str().ok());
         etag.map(str::to_owned).ok_or_else(|| self.client.invalid_response(call, "ETag header"))
     }

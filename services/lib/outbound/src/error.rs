@@ -41,6 +41,10 @@ pub enum DestinationError {
         "must be a path of at most 512 bytes, without `//`, backslashes, control characters, or a folder called `.` or `..`"
     )]
     Prefix,
+    #[error(r#"must be "AES256", "aws:kms" or "aws:kms:dsse""#)]
+    EncryptionAlgorithm,
+    #[error("must be the ARN, ID or alias of a key in AWS KMS, without spaces")]
+    KmsKeyId,
 }
 
 /// Why an outbound request or a write to a file sink failed.

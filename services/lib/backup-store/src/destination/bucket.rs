@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use outbound::{Bucket, BucketError};
 use tokio::runtime::Handle;
 
-use super::{Entry, Fill};
+use super::{Entry, Fill, duplicate};
 
 /// The size of one request. S3 allows 10,000 parts, so a file can have 78 GiB.
 const PART_BYTES: usize = 8 << 20;
@@ -32,14 +32,14 @@ impl BlockingBucket {
     }
 
     pub(super) fn download(&self, file: Entry) -> impl Read + use<> {
-        Download { bucket: self.clone(), file, position: 0, buffer: Bytes::new() }
+        Download { bucket: self.clone(), file, position: 0, etag: None, buffer: Bytes::new() }
     }
 
     pub(super) fn upload(&self, path: &str, fill: Fill<'_>) -> io::Result<u64> {
         let mut upload =
             Upload { bucket: self, path, buffer: Vec::new(), id: None, etags: Vec::new() };
         let result = fill(&mut upload).and_then(|()| upload.finish());
-        if let (Err(_), Some(id)) = (&result, upload.id) {
+        if let Some(id) = upload.id {
             // If this fails too, the bucket's lifecycle rule removes the parts.
             let _ = self
                 .call(path, |bucket, path| async move { bucket.abort_upload(&path, &id).await });
@@ -69,6 +69,8 @@ struct Download {
     file: Entry,
     /// The offset of the first byte that has not been requested.
     position: u64,
+    /// The entity tag that came with the first range.
+    etag: Option<String>,
     buffer: Bytes,
 }
 
@@ -78,9 +80,22 @@ impl Read for Download {
             let start = self.position;
             let length = if start == 0 { FIRST_READ_BYTES } else { PART_BYTES as u64 };
             let end = self.file.listed_bytes.min(start + length);
-            self.buffer = self.bucket.call(&self.file.path, |bucket, path| async move {
+            let range = self.bucket.call(&self.file.path, |bucket, path| async move {
                 bucket.get(&path, start..end).await
             })?;
+            if start == 0 {
+                self.etag.clone_from(&range.etag);
+            }
+            // Parts of two objects would look like one damaged file.
+            if range.etag != self.etag
+                || range.object_bytes.is_some_and(|bytes| bytes != self.file.listed_bytes)
+            {
+                return Err(io::Error::other(
+                    "the object was replaced while it was being read: check who else can write to \
+                     the bucket, and try again",
+                ));
+            }
+            self.buffer = range.bytes;
             self.position = end;
         }
         (&mut self.buffer).reader().read(target)
@@ -91,7 +106,7 @@ struct Upload<'a> {
     bucket: &'a BlockingBucket,
     path: &'a str,
     buffer: Vec<u8>,
-    /// The id of the multipart upload, once the file has outgrown one part.
+    /// The id of the multipart upload, from when the file outgrows one part until it is complete.
     id: Option<String>,
     etags: Vec<String>,
 }
@@ -113,18 +128,29 @@ impl Upload<'_> {
 
     fn finish(&mut self) -> io::Result<u64> {
         let bytes = (self.etags.len() * PART_BYTES + self.buffer.len()) as u64;
-        if let Some(id) = self.id.clone() {
-            self.send_part()?;
-            let etags = std::mem::take(&mut self.etags);
-            self.bucket.call(self.path, |bucket, path| async move {
-                bucket.complete_upload(&path, &id, &etags).await
-            })?;
-        } else {
-            let body = std::mem::take(&mut self.buffer).into();
-            self.bucket
-                .call(self.path, |bucket, path| async move { bucket.put(&path, body).await })?;
+        let Err(error) = self.send_rest() else { return Ok(bytes) };
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<BucketError>());
+        if !cause.is_some_and(BucketError::may_be_duplicate) {
+            return Err(error);
         }
-        Ok(bytes)
+        let existing =
+            self.bucket.call(self.path, |bucket, path| async move { bucket.size(&path).await })?;
+        duplicate::accept(existing.ok_or(error)?, bytes)
+    }
+
+    fn send_rest(&mut self) -> io::Result<()> {
+        let Some(id) = self.id.clone() else {
+            let body = std::mem::take(&mut self.buffer).into();
+            let put = |bucket: Bucket, path: String| async move { bucket.put(&path, body).await };
+            return self.bucket.call(self.path, put);
+        };
+        self.send_part()?;
+        let etags = std::mem::take(&mut self.etags);
+        self.bucket.call(self.path, |bucket, path| async move {
+            bucket.complete_upload(&path, &id, &etags).await
+        })?;
+        self.id = None;
+        Ok(())
     }
 }
 

@@ -1,12 +1,14 @@
 //! Writes files to a folder. A file gets its final name only once it is complete and durable, so a
-//! crash never leaves a partial backup.
+//! crash never leaves a partial backup. No file is ever replaced.
 
+use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use raft_store::backup::{FileReader, FileWriter, Files, RealFiles, publish};
+use raft_store::backup::{FileReader, FileWriter, Files, RealFiles};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::Fill;
+use super::{Fill, duplicate};
 
 /// Lists a folder in which files may be appearing in the order of their names.
 pub(super) fn list(path: &Path) -> io::Result<Vec<String>> {
@@ -32,17 +34,74 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Writes a temporary file, verifies it by reading it back, and renames it to `path`.
+/// Writes a temporary file, verifies it by reading it back, and gives it the name `path`.
 pub(super) fn write(
-    files: &dyn Files,
+    files: &impl ExclusiveNames,
     path: &Path,
     writer: &str,
     fill: Fill<'_>,
 ) -> io::Result<u64> {
     let temporary = path.with_file_name(format!(".strongroom-{writer}.tmp"));
+    // A crash can leave this name as a hard link to a stored file, which writing would truncate.
+    match files.remove(&temporary) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
     let written = write_verified(files, &temporary, fill);
-    let published = written.and_then(|bytes| publish(files, &temporary, path).map(|()| bytes));
-    published.inspect_err(|_| drop(files.remove(&temporary)))
+    let stored = written.and_then(|bytes| publish(files, &temporary, path, bytes));
+    stored.inspect_err(|_| drop(files.remove(&temporary)))
+}
+
+/// Returns the size of the file that has the name `path` afterwards.
+fn publish(
+    files: &impl ExclusiveNames,
+    temporary: &Path,
+    path: &Path,
+    bytes: u64,
+) -> io::Result<u64> {
+    files.open(temporary)?.sync_data()?;
+    let stored_bytes = match files.claim_name(temporary, path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            duplicate::accept(files.open(path)?.size()?, bytes)?
+        }
+        claimed => claimed.map(|()| bytes)?,
+    };
+    // The temporary name remains after a hard link or a duplicate.
+    drop(files.remove(temporary));
+    path.parent().map_or(Ok(()), |folder| files.sync_dir(folder))?;
+    Ok(stored_bytes)
+}
+
+/// A file system that can name a file without replacing another.
+pub(super) trait ExclusiveNames: Files {
+    /// Gives `file` the name `path`, or fails with `AlreadyExists`. The old name may remain.
+    fn claim_name(&self, file: &Path, path: &Path) -> io::Result<()>;
+}
+
+impl ExclusiveNames for RealFiles {
+    fn claim_name(&self, file: &Path, path: &Path) -> io::Result<()> {
+        // NFS has no exclusive rename, SMB may have no hard links, and FUSE may have neither. Their
+        // error codes for that differ, and any other cause fails the last attempt too.
+        let is_final = |result: &io::Result<()>| {
+            result.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::AlreadyExists)
+        };
+        let renamed = renameat_with(CWD, file, CWD, path, RenameFlags::NOREPLACE);
+        let renamed = renamed.map_err(io::Error::from);
+        if is_final(&renamed) {
+            return renamed;
+        }
+        let linked = fs::hard_link(file, path);
+        if is_final(&linked) { linked } else { rename_if_absent(self, file, path) }
+    }
+}
+
+/// This is not atomic, but two writers that race for a name have the same plaintext.
+fn rename_if_absent(files: &dyn Files, file: &Path, path: &Path) -> io::Result<()> {
+    match files.open(path) {
+        Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => files.rename(file, path),
+        Err(error) => Err(error),
+    }
 }
 
 fn write_verified(files: &dyn Files, path: &Path, fill: Fill<'_>) -> io::Result<u64> {
@@ -95,6 +154,12 @@ mod tests {
     const FOLDER: &str = "/backups";
     const PATHS: [&str; 4] = ["first.age", "chain/1", "chain/2", "second.age"];
 
+    impl ExclusiveNames for FaultFiles {
+        fn claim_name(&self, file: &Path, path: &Path) -> io::Result<()> {
+            rename_if_absent(self, file, path)
+        }
+    }
+
     fn content(seed: u64) -> Vec<u8> {
         let mut random = Random(seed);
         (0..300_000 + seed).map(|_| u8::try_from(random.below(256)).expect("a byte")).collect()
@@ -130,6 +195,33 @@ mod tests {
         files.create_dir_all(Path::new(FOLDER)).expect("create the folder");
         files.sync_dir(Path::new("/")).expect("sync the root directory");
         files
+    }
+
+    fn assert_keeps_first_file(files: &impl ExclusiveNames, folder: &Path) {
+        let path = folder.join("a.age");
+        let store = |content: Vec<u8>| {
+            write(files, &path, "1", Box::new(move |target| target.write_all(&content)))
+        };
+        assert_eq!(store(vec![1; 500]).unwrap(), 500);
+        assert_eq!(store(vec![2; 520]).unwrap(), 500);
+        assert_eq!(store(vec![3; 900]).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        let mut stored = Vec::new();
+        FileReader::new(files.open(&path).unwrap()).unwrap().read_to_end(&mut stored).unwrap();
+        assert_eq!(stored, [1; 500]);
+        assert_eq!(files.list(folder).unwrap(), ["a.age"]);
+    }
+
+    #[test]
+    fn a_stored_file_is_never_replaced() {
+        assert_keeps_first_file(&empty(), Path::new(FOLDER));
+        let folder = tempfile::tempdir().unwrap();
+        assert_keeps_first_file(&RealFiles, folder.path());
+
+        let stored = folder.path().join("a.age");
+        fs::hard_link(&stored, folder.path().join(".strongroom-1.tmp")).unwrap();
+        let fill: Fill<'_> = Box::new(|target| target.write_all(b"next"));
+        write(&RealFiles, &folder.path().join("b.age"), "1", fill).unwrap();
+        assert_eq!(fs::read(stored).unwrap(), [1; 500]);
     }
 
     #[test]

@@ -107,6 +107,10 @@ impl fmt::Display for Rejection {
             (_, "SignatureDoesNotMatch") => f.write_str(
                 "; check the secret access key, and that no proxy changes the Host header",
             ),
+            (_, "InvalidObjectState") => f.write_str(
+                "; the object is archived, so thaw it first with `aws s3api restore-object`, and \
+                 try again when that has finished",
+            ),
             _ if (300..400).contains(&self.status) => {
                 f.write_str("; redirects are not followed, so check the endpoint and the region")
             }

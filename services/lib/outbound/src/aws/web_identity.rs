@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::credentials::{Credentials, CredentialsError};
+use super::endpoints::{EndpointVariant, Service};
 use super::error::{Rejection, RequestError};
 use super::signature::encode;
 use super::{Region, now, xml};
@@ -62,7 +63,8 @@ impl RoleSession {
         proxy: Option<Proxy>,
     ) -> Self {
         let WebIdentity { role, token_file, endpoint } = identity;
-        let endpoint = endpoint.unwrap_or_else(|| region.endpoint("sts"));
+        let endpoint =
+            endpoint.unwrap_or_else(|| region.endpoint(Service::Sts, EndpointVariant::default()));
         // A proxy could read a token that is sent to loopback without TLS.
         let proxy = proxy.filter(|_| endpoint.is_https);
         Self {

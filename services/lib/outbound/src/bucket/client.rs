@@ -2,13 +2,14 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use crypto::digest::sha256;
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, RANGE};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_NONE_MATCH, RANGE};
 use http::{Method, Request, Response, StatusCode};
 use md5::{Digest, Md5};
 use tokio::time::{Instant, sleep};
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::config::BucketConfig;
 use super::error::BucketError;
 use crate::aws::credentials::{Credentials, CredentialsProvider};
+use crate::aws::endpoints::is_aws;
 use crate::aws::error::{Rejection, RequestError};
 use crate::aws::signature::{Signer, canonical_target};
 use crate::aws::{Region, now, xml};
@@ -31,7 +33,7 @@ const RETRY_PERIOD: Duration = Duration::from_secs(4);
 const INLINE_HASH_BYTES_MAX: usize = 64 << 10;
 
 /// One call of the S3 API. It must be safe to repeat.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Call<'a> {
     /// The name in S3's API reference, for error messages.
     pub(super) operation: &'static str,
@@ -39,6 +41,9 @@ pub(super) struct Call<'a> {
     /// The object's key, or `None` for the bucket itself.
     pub(super) key: Option<String>,
     pub(super) query: &'a [(&'a str, &'a str)],
+    pub(super) headers: Vec<(&'static str, &'a str)>,
+    /// Whether the server must refuse to replace an object. [`Client::create`] sets it.
+    pub(super) is_conditional: bool,
     pub(super) range: Option<Range<u64>>,
     pub(super) body: Bytes,
     pub(super) limits: Limits,
@@ -53,6 +58,8 @@ pub(super) struct Client {
     bucket_path: String,
     region: Region,
     credentials: CredentialsProvider,
+    /// Whether the last write succeeded only without `If-None-Match`.
+    rejects_conditions: AtomicBool,
 }
 
 struct Checksums {
@@ -63,11 +70,30 @@ struct Checksums {
 impl Client {
     pub(super) fn new(config: BucketConfig) -> Self {
         let (endpoint, bucket_path) = config.address();
-        let BucketConfig { region, ca_file, credentials, proxy, .. } = config;
+        let BucketConfig { region, ca_file, credentials, proxy, auth_proxy, .. } = config;
         let credentials =
-            CredentialsProvider::new(credentials, &region, ca_file.clone(), proxy.clone());
+            CredentialsProvider::new(credentials, &region, ca_file.clone(), auth_proxy);
         let http = HttpClient::new(endpoint.clone(), ca_file, proxy);
-        Self { endpoint, http, bucket_path, region, credentials }
+        Self { endpoint, http, bucket_path, region, credentials, rejects_conditions: false.into() }
+    }
+
+    /// Sends a call that makes an object appear, on the condition that it does not exist yet. A
+    /// server that rejects the condition gets the call without it.
+    pub(super) async fn create(&self, call: &Call<'_>) -> Result<Response<Bytes>, BucketError> {
+        if !self.rejects_conditions.load(Ordering::Relaxed) {
+            let result = self.send(&Call { is_conditional: true, ..call.clone() }).await;
+            // Servers differ in their code for an unsupported header. AWS supports this one.
+            let rejection = result.as_ref().err().and_then(BucketError::rejection);
+            let may_be_unsupported =
+                rejection.is_some_and(|error| matches!(error.status, 400 | 501));
+            if !may_be_unsupported || is_aws(&self.endpoint) {
+                return result;
+            }
+        }
+        let result = self.send(call).await;
+        // After a failure, try the condition again, because a policy may have begun to demand it.
+        self.rejects_conditions.store(result.is_ok(), Ordering::Relaxed);
+        result
     }
 
     /// Returns the first successful response, or the last error.
@@ -82,7 +108,8 @@ impl Client {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            let is_transient = error.request_error().is_some_and(RequestError::is_transient);
+            let is_transient = error.request_error().is_some_and(RequestError::is_transient)
+                || is_conflict(call, &error);
             let has_time = call.is_part_of_transfer || started.elapsed() < RETRY_PERIOD;
             match delays.next() {
                 Some(delay) if is_transient && has_time => sleep(delay).await,
@@ -141,7 +168,14 @@ impl Client {
             builder = builder.header(CONTENT_LENGTH, call.body.len());
         }
         if call.method == Method::PUT {
+            // Object Lock requires a checksum of every object and every part.
             builder = builder.header("content-md5", &checksums.md5);
+        }
+        if call.is_conditional {
+            builder = builder.header(IF_NONE_MATCH, "*");
+        }
+        for (name, value) in &call.headers {
+            builder = builder.header(*name, *value);
         }
         if let Some(range) = &call.range {
             builder = builder.header(RANGE, format!("bytes={}-{}", range.start, range.end - 1));
@@ -152,6 +186,13 @@ impl Client {
         signer.sign(&mut head, &checksums.sha256);
         Ok(Request::from_parts(head, body))
     }
+}
+
+/// Whether a `PutObject` met another request for its object. A multipart upload cannot be repeated
+/// after such a conflict, because its parts must be uploaded again.
+fn is_conflict(call: &Call<'_>, error: &BucketError) -> bool {
+    call.method == Method::PUT
+        && error.rejection().is_some_and(|error| error.code == "ConditionalRequestConflict")
 }
 
 /// S3 sends the status of a slow operation before it knows the result, so a response with status

@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use super::encryption::ServerSideEncryption;
 use crate::aws::Region;
 use crate::aws::credentials::CredentialsSource;
+use crate::aws::endpoints::{EndpointVariant, Service, is_aws};
 use crate::endpoint::Endpoint;
 use crate::error::DestinationError;
 use crate::proxy::Proxy;
@@ -20,10 +22,16 @@ pub struct BucketConfig {
     pub region: Region,
     /// The default is AWS's S3 in `region`.
     pub endpoint: Option<Endpoint>,
+    /// Applies only without `endpoint`.
+    pub variant: EndpointVariant,
+    /// Without it, the bucket's default applies.
+    pub encryption: Option<ServerSideEncryption>,
     /// The CAs to trust instead of the system's, also when a token is exchanged.
     pub ca_file: Option<PathBuf>,
     pub credentials: CredentialsSource,
     pub proxy: Option<Proxy>,
+    /// The proxy for exchanging a token.
+    pub auth_proxy: Option<Proxy>,
 }
 
 impl BucketConfig {
@@ -33,12 +41,21 @@ impl BucketConfig {
         // AWS's wildcard certificate covers one DNS label, so it excludes a name with dots.
         let is_label = name.len() <= 63
             && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-        match &self.endpoint {
-            None if is_label => (self.region.endpoint(&format!("{name}.s3")), String::new()),
-            None => (self.region.endpoint("s3"), format!("/{name}")),
-            Some(endpoint) => (endpoint.clone(), format!("/{name}")),
+        let default = || self.region.endpoint(Service::S3, self.variant);
+        let mut endpoint = self.endpoint.clone().unwrap_or_else(default);
+        if is_label && (self.endpoint.is_none() || requires_bucket_in_host(&endpoint)) {
+            endpoint.authority = format!("{name}.{}", endpoint.authority);
+            return (endpoint, String::new());
         }
+        (endpoint, format!("/{name}"))
     }
+}
+
+/// Other endpoints take the bucket in the path, so that requests go to exactly the configured host,
+/// which may be the only one that a firewall or a VPC endpoint's certificate allows.
+fn requires_bucket_in_host(endpoint: &Endpoint) -> bool {
+    let service = endpoint.authority.split('.').next();
+    is_aws(endpoint) && matches!(service, Some("s3-fips" | "s3-accelerate"))
 }
 
 /// The name of a bucket. Old buckets and other servers allow more names than AWS does today.

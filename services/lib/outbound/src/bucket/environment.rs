@@ -7,7 +7,9 @@ use zeroize::Zeroizing;
 
 use super::config::BucketConfig;
 use super::error::BucketError;
+use crate::aws::Region;
 use crate::aws::credentials::{Credentials, CredentialsSource};
+use crate::aws::endpoints::{EndpointVariant, Service};
 use crate::aws::web_identity::WebIdentity;
 use crate::endpoint::Endpoint;
 use crate::error::DestinationError;
@@ -28,19 +30,37 @@ impl Variables<'_> {
     pub(super) fn config(&self, url: &str) -> Result<BucketConfig, BucketError> {
         let location = url.strip_prefix("s3://").ok_or(BucketError::Url)?;
         let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
-        let config = BucketConfig {
+        let region: Region = self.first(["AWS_REGION", "AWS_DEFAULT_REGION"])?.unwrap_or_default();
+        let variant = EndpointVariant {
+            is_fips: self.flag("AWS_USE_FIPS_ENDPOINT")?,
+            is_dual_stack: self.flag("AWS_USE_DUALSTACK_ENDPOINT")?,
+        };
+        let mut config = BucketConfig {
             bucket: parse("the bucket in s3://BUCKET/PREFIX", bucket)?,
             prefix: parse("the prefix in s3://BUCKET/PREFIX", prefix)?,
-            region: self.first(["AWS_REGION", "AWS_DEFAULT_REGION"])?.unwrap_or_default(),
             endpoint: self.first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"])?,
+            variant,
+            encryption: None,
             ca_file: self.get("AWS_CA_BUNDLE").map(PathBuf::from),
-            credentials: self.credentials()?,
+            credentials: self.credentials(region.endpoint(Service::Sts, variant))?,
+            region,
             proxy: None,
+            auth_proxy: None,
         };
-        Ok(BucketConfig { proxy: self.proxy(&config.address().0)?, ..config })
+        if variant.is_fips && config.endpoint.is_none() && config.region.as_str().starts_with("cn-")
+        {
+            return Err(BucketError::NoFipsEndpoint);
+        }
+        config.proxy = self.proxy(&config.address().0)?;
+        if let CredentialsSource::WebIdentity(WebIdentity { endpoint: Some(sts), .. }) =
+            &config.credentials
+        {
+            config.auth_proxy = self.proxy(sts)?;
+        }
+        Ok(config)
     }
 
-    fn credentials(&self) -> Result<CredentialsSource, BucketError> {
+    fn credentials(&self, default_sts: Endpoint) -> Result<CredentialsSource, BucketError> {
         if let Some(key_id) = self.get("AWS_ACCESS_KEY_ID") {
             let secret = Zeroizing::new(self.required("AWS_SECRET_ACCESS_KEY")?);
             let token = Zeroizing::new(self.get("AWS_SESSION_TOKEN"));
@@ -60,7 +80,9 @@ impl Variables<'_> {
         Ok(CredentialsSource::WebIdentity(WebIdentity {
             role: self.required("AWS_ROLE_ARN")?,
             token_file: token_file.into(),
-            endpoint: self.first(["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"])?,
+            endpoint: self
+                .first(["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"])?
+                .or(Some(default_sts)),
         }))
     }
 
@@ -89,6 +111,12 @@ impl Variables<'_> {
     fn get(&self, name: &str) -> Option<String> {
         let value = Zeroizing::new(self.0(name)?);
         Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+    }
+
+    /// Rejects other words, because a mistyped value must not turn FIPS off.
+    fn flag(&self, name: &'static str) -> Result<bool, BucketError> {
+        let Some(value) = self.get(name) else { return Ok(false) };
+        value.to_ascii_lowercase().parse().map_err(|_| BucketError::InvalidFlag(name))
     }
 
     fn required(&self, name: &'static str) -> Result<String, BucketError> {

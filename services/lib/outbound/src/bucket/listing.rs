@@ -32,6 +32,15 @@ pub(crate) struct Page {
     pub(super) next: Option<String>,
 }
 
+impl Page {
+    /// About how much memory a listing needs to keep the entries and the token.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let files = self.entries.files.iter().map(|(name, _)| name);
+        let texts = files.chain(&self.entries.folders).chain(&self.next);
+        texts.map(|text| text.len() + size_of::<(String, u64)>()).sum()
+    }
+}
+
 /// Parses a page of the keys that start with `prefix`. An invalid entry makes the whole page
 /// invalid, because a restore would take a skipped entry for a file that does not exist.
 pub(crate) fn parse_page(body: &[u8], prefix: &str) -> Option<Page> {

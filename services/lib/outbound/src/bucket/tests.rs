@@ -157,6 +157,9 @@ async fn only_transient_errors_are_retried_and_messages_name_the_cause() {
             vec![error(503, "SlowDown"), error(403, "AccessDenied")],
             "403: AccessDenied: bad [token]",
         ),
+        (vec![error(403, "AccessDenied")], "set `server_side_encryption` and `kms_key_id`"),
+        (vec![error(403, "InvalidObjectState")], "thaw it first"),
+        (vec![error(409, "ConditionalRequestConflict"), error(412, "Exists")], "412"),
         (vec![error(301, "PermanentRedirect")], "set the region to eu-west-1"),
         (vec![error(403, "RequestTimeTooSkewed")], "clock"),
         (vec![response(307, "location", "/other", "")], "redirects are not followed"),
@@ -200,12 +203,13 @@ async fn a_read_returns_exactly_the_requested_range() {
     ])
     .await;
     let bucket = server.bucket(KEYS);
-    assert_eq!(bucket.get("a", 2..5).await.unwrap(), "cde");
+    let range = bucket.get("a", 2..5).await.unwrap();
+    assert_eq!((range.bytes, range.object_bytes), ("cde".into(), Some(9)));
     assert_eq!(server.requests()[0].headers()["range"], "bytes=2-4");
     for range in [2..5, 2..5, 0..3] {
         assert_fails(bucket.get("a", range).await, "no valid byte range");
     }
-    assert_eq!(bucket.get("a", 0..8).await.unwrap(), "<Error/>");
+    assert_eq!(bucket.get("a", 0..8).await.unwrap().bytes, "<Error/>");
     for range in [0..0, 0..(16 << 20) + 1] {
         assert_fails(bucket.get("a", range).await, "1 byte to 16 MiB");
     }
@@ -348,6 +352,13 @@ fn variables_choose_the_address_the_credentials_and_the_proxy() {
             "AWS_ENDPOINT_URL=x AWS_ENDPOINT_URL_S3=http://[::1]:9/s3/",
             "http://[::1]:9/s3/b",
         ),
+        ("s3://b", "AWS_USE_FIPS_ENDPOINT=True", "https://b.s3-fips.us-east-1.amazonaws.com"),
+        (
+            "s3://b",
+            "AWS_USE_DUALSTACK_ENDPOINT=true AWS_USE_FIPS_ENDPOINT=false",
+            "https://b.s3.dualstack.us-east-1.amazonaws.com",
+        ),
+        ("s3://b", "AWS_USE_FIPS_ENDPOINT=true AWS_ENDPOINT_URL=https://h", "https://h/b"),
     ] {
         let (endpoint, path) = with_keys(url, variables).unwrap().address();
         assert_eq!(format!("{endpoint}{path}"), expected);
@@ -366,9 +377,113 @@ fn variables_choose_the_address_the_credentials_and_the_proxy() {
     assert_eq!(config("s3://b", "HOME=/h AWS_PROFILE=p").unwrap().credentials, file);
     assert_fails(config("s3://b", "HOME=/h"), "needs credentials");
     assert_fails(config("s3://b", "AWS_ACCESS_KEY_ID=a"), "set AWS_SECRET_ACCESS_KEY");
+    assert_fails(with_keys("s3://b", "AWS_USE_FIPS_ENDPOINT=yes"), "must be `true` or `false`");
+    assert_fails(with_keys("s3://b", "AWS_USE_FIPS_ENDPOINT=true AWS_REGION=cn-n"), "China");
     assert_fails(with_keys("s3:///a", ""), "the bucket in");
     assert_fails(with_keys("s3://b/a//b", ""), "the prefix in");
     assert_fails(with_keys("s3://b", "AWS_REGION=a/b"), "AWS_REGION must");
     assert_fails(with_keys("s3://b", "AWS_ENDPOINT_URL=https://u:p@h"), "without a user");
     assert_fails(with_keys("s3://b", "HTTPS_PROXY=http://u:p@h:1"), "HTTPS_PROXY must");
+}
+
+#[test]
+fn a_configured_host_changes_only_if_it_requires_the_bucket_in_it() {
+    for (host, expected) in [
+        ("s3-fips.us-east-2.amazonaws.com", "b.HOST"),
+        ("s3-fips.dualstack.us-gov-west-1.amazonaws.com:443", "b.HOST"),
+        ("s3-fips.us-iso-east-1.c2s.ic.gov", "b.HOST"),
+        ("s3-accelerate.amazonaws.com", "b.HOST"),
+        ("s3.dualstack.cn-north-1.amazonaws.com.cn", "HOST/b"),
+        ("bucket.vpce-1a2b.s3.us-east-1.vpce.amazonaws.com", "HOST/b"),
+        ("s3-fips.notamazonaws.com", "HOST/b"),
+    ] {
+        let config = config("s3://b", &format!("{KEYS} AWS_ENDPOINT_URL_S3=https://{host}"));
+        let (endpoint, path) = config.unwrap().address();
+        assert_eq!(endpoint.authority + &path, expected.replace("HOST", host));
+    }
+}
+
+#[test]
+fn the_token_exchange_has_its_own_endpoint_and_proxy() {
+    let role = "AWS_ROLE_ARN=arn:r AWS_WEB_IDENTITY_TOKEN_FILE=t HTTPS_PROXY=http://p:1";
+    for (variables, expected) in [
+        ("NO_PROXY=s3.us-east-1.amazonaws.com", (false, true)),
+        ("AWS_ENDPOINT_URL_S3=http://s3.example", (false, true)),
+        ("NO_PROXY=sts.us-east-1.amazonaws.com", (true, false)),
+        ("NO_PROXY=sts-fips.us-east-1.amazonaws.com AWS_USE_FIPS_ENDPOINT=true", (true, false)),
+    ] {
+        let config = config("s3://b", &format!("{role} {variables}")).unwrap();
+        assert_eq!((config.proxy.is_some(), config.auth_proxy.is_some()), expected, "{variables}");
+    }
+}
+
+#[tokio::test]
+async fn conditions_and_encryption_headers_go_with_the_calls_that_take_them() {
+    let started = ok("<Result><UploadId>u</UploadId></Result>");
+    let completed = ok("<CompleteMultipartUploadResult/>");
+    let server = Server::start(vec![ok(""), started, ok(""), completed]).await;
+    let encryption = Some(ServerSideEncryption {
+        algorithm: "aws:kms".parse().unwrap(),
+        kms_key: Some("alias/k".parse().unwrap()),
+    });
+    let bucket = Bucket::new(BucketConfig { encryption, ..server.config(KEYS) });
+    put(&bucket).await.unwrap();
+    let upload = bucket.begin_upload("a").await.unwrap();
+    let etag = bucket.upload_part("a", &upload, 1, "abc".into()).await.unwrap();
+    bucket.complete_upload("a", &upload, &[etag]).await.unwrap();
+    let names = [
+        "if-none-match",
+        "x-amz-server-side-encryption",
+        "x-amz-server-side-encryption-aws-kms-key-id",
+    ];
+    let values = |request: &Request<Bytes>| {
+        let value = |name| request.headers().get(name).map_or("-", |value| value.to_str().unwrap());
+        names.map(value).join(" ")
+    };
+    let sent: Vec<_> = server.requests().iter().map(values).collect();
+    assert_eq!(sent, ["* aws:kms alias/k", "- aws:kms alias/k", "- - -", "* - -"]);
+}
+
+#[tokio::test]
+async fn the_condition_is_left_out_only_while_the_server_rejects_it() {
+    let server = Server::start(Vec::new()).await;
+    let bucket = server.bucket(KEYS);
+    for (responses, expected, is_stored) in [
+        (vec![error(400, "InvalidBucket"), error(400, "InvalidBucket")], &[true, false][..], false),
+        (vec![error(501, "NotImplemented"), ok("")], &[true, false], true),
+        (vec![ok("")], &[false], true),
+        (vec![error(403, "AccessDenied")], &[false], false),
+        (vec![error(403, "AccessDenied")], &[true], false),
+        (vec![error(412, "PreconditionFailed")], &[true], false),
+    ] {
+        server.requests.lock().unwrap().clear();
+        server.responses.lock().unwrap().extend(responses);
+        assert_eq!(put(&bucket).await.is_ok(), is_stored);
+        let is_conditional =
+            |request: &Request<Bytes>| request.headers().contains_key("if-none-match");
+        assert_eq!(server.requests().iter().map(is_conditional).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[tokio::test]
+async fn completing_an_upload_is_repeated_after_a_timeout() {
+    let server = Server::start(Vec::new()).await;
+    let bucket = server.bucket(KEYS);
+    let completion = tokio::spawn(async move { bucket.complete_upload("a", "u", &[]).await });
+    server.unanswered.notified().await;
+    server.responses.lock().unwrap().push_back(error(404, "NoSuchUpload"));
+    skip_minutes(6).await;
+    assert!(completion.await.unwrap().unwrap_err().may_be_duplicate());
+}
+
+#[tokio::test]
+async fn an_endless_listing_fails() {
+    let pages = (0..=LIST_PAGES_MAX).map(|number| page(&number.to_string(), ""));
+    let server = Server::start(pages.collect()).await;
+    assert_fails(server.bucket(KEYS).list("", None).await, "the limit of 2000 pages");
+
+    let entries = object(&format!("k m+s/{}", "n".repeat(1 << 20))).repeat(3);
+    let pages = (0..90).map(|number| page(&number.to_string(), &entries));
+    let server = Server::start(pages.collect()).await;
+    assert_fails(server.bucket(KEYS).list("", None).await, "the limit of 256 MiB");
 }

@@ -10,6 +10,7 @@ use super::error::{Cause, InvalidKey};
 use super::json::SecretJson;
 use super::session::{Post, Session};
 use crate::aws::credentials::{CredentialsProvider, CredentialsSource};
+use crate::aws::endpoints::{EndpointVariant, Service};
 use crate::aws::signature::Signer;
 use crate::aws::{Region, now};
 
@@ -61,7 +62,8 @@ impl Kms<'_> {
         }
         post.media_type = "application/x-amz-json-1.1";
         post.signer = Some(Signer { credentials, region, service: "kms", time: now() });
-        let endpoint = config.endpoint.clone().unwrap_or_else(|| region.endpoint("kms"));
+        let default = || region.endpoint(Service::Kms, EndpointVariant::default());
+        let endpoint = config.endpoint.clone().unwrap_or_else(default);
         session.send(&endpoint, "/", post).await
     }
 }
