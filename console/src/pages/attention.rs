@@ -1,14 +1,18 @@
 //! Decides what needs attention, from the API's responses.
 
 use wire::{
-    AuditStatus, ClientCertificate, ClusterStatus, Finding, HsmState, InventoryCounts, NodeStatus,
-    Sink, StorageState, Time,
+    AuditStatus, BackupStatus, ClientCertificate, ClusterStatus, Finding, HsmState,
+    InventoryCounts, NodeStatus, Sink, Span, StorageState, Time,
 };
 
 use crate::format::{DAY, count, relative, sentence};
 use crate::url::Url;
 
 const CERTIFICATE_WARNING: u64 = 30 * DAY;
+/// The threshold of the alert `StrongroomBackupBehind`.
+const BACKUP_LAG_SECONDS_MAX: u64 = 60;
+/// How far the clocks of two nodes may differ.
+const CLOCK_TOLERANCE: Span = Span(5 * 60 * 1000);
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Severity {
@@ -114,6 +118,35 @@ pub(super) fn rotations(status: &ClusterStatus) -> impl Iterator<Item = Item> {
 
 pub(super) fn pending_kek(status: &ClusterStatus) -> Option<Item> {
     Some(Severity::Warning.item("A KEK rotation is waiting", &status.describe_pending_kek()?, None))
+}
+
+/// Lists what is wrong with the backups, as far as the cluster's status shows it.
+pub(super) fn backups(backups: &BackupStatus, now: Time) -> Vec<Item> {
+    const ADVICE: &str = "`strongroom doctor` shows the cause";
+    let mut items = Vec::new();
+    let mut add = |problem: &str, advice: &str| {
+        items.push(Severity::Urgent.item(problem, advice, None));
+    };
+    if let Some(cause) = &backups.failure {
+        add("The last full backup failed", cause);
+    }
+    if backups.last_verified_at.is_some_and(|at| at.0 > now.0 + CLOCK_TOLERANCE.0) {
+        add("The last full backup has a time in the future", "Check the nodes' clocks");
+    }
+    if let Some(chain) = &backups.continuous {
+        if let Some(cause) = &chain.failure {
+            add("The continuous backup is failing", cause);
+        }
+        if chain.lag_seconds > BACKUP_LAG_SECONDS_MAX {
+            add(&format!("The continuous backup is {} s behind", chain.lag_seconds), ADVICE);
+        }
+        if chain.complete_at.is_none() {
+            add("The continuous backup has no full backup yet", ADVICE);
+        } else if !chain.recoverable {
+            add("No recovery kit can open the continuous backup", ADVICE);
+        }
+    }
+    items
 }
 
 pub(super) fn node(node: &NodeStatus) -> Vec<Item> {
@@ -226,6 +259,31 @@ mod tests {
             let items = node(&from_value(member).unwrap());
             let found: Vec<_> = items.iter().map(|item| (item.severity, &*item.problem)).collect();
             assert_eq!(found, expected.as_slice());
+        }
+    }
+
+    #[test]
+    fn each_fault_of_the_backups_is_named() {
+        for (pointer, value, expected) in [
+            ("/continuous/lag_seconds", json!(2), None),
+            ("/continuous/lag_seconds", json!(61), Some("61 s behind")),
+            ("/continuous/failure", json!("403"), Some("is failing")),
+            ("/continuous/recoverable", json!(false), Some("No recovery kit")),
+            ("/continuous/complete_at", json!(null), Some("no full backup")),
+            ("/failure", json!("403"), Some("full backup failed")),
+            ("/last_verified_at", json!(Time(NOW.0 + DAY)), Some("in the future")),
+        ] {
+            let chain = wire::ContinuousBackup {
+                complete_at: Some(NOW),
+                recoverable: true,
+                ..Default::default()
+            };
+            let mut status = json!({"last_verified_at": NOW, "failure": null, "continuous": chain});
+            status["continuous"]["failure"] = json!(null);
+            *status.pointer_mut(pointer).unwrap() = value;
+            let items = backups(&from_value(status).unwrap(), NOW);
+            assert_eq!(items.len(), expected.iter().len(), "{items:?}");
+            assert!(expected.is_none_or(|text| items[0].problem.contains(text)), "{items:?}");
         }
     }
 

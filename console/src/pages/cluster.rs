@@ -35,6 +35,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         .iter()
         .flat_map(attention::node)
         .chain(attention::pending_kek(&status))
+        .chain(status.backups.iter().flat_map(|backups| attention::backups(backups, context.now)))
         .collect();
     let leader = status.nodes.iter().find(|node| is_current && Some(node.id) == status.leader);
     let content = html! {
@@ -70,7 +71,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 }
 
 /// A cluster with five nodes or a standby survives a failure even while a node is down, so the
-/// banner also depends on the nodes' problems.
+/// banner also depends on the problems of nodes and backups.
 fn banner_tone(tolerated_failures: u32, problems: &[Item]) -> &'static str {
     let is_impaired = problems.iter().any(|item| item.severity == Severity::Urgent);
     if tolerated_failures > 0 && !is_impaired { "good" } else { "warn" }

@@ -13,7 +13,7 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum BackupState {
     /// The backup has every change so far, and a registered kit opens it.
     Recoverable,
-    /// The backup lacks changes, no registered kit opens it, or its state is unknown.
+    /// The backup lacks changes or is failing, no registered kit opens it, or its state is unknown.
     Behind,
     NotContinuous,
 }
@@ -28,7 +28,9 @@ pub(super) async fn wait_for_backup(client: &Client) -> BackupState {
         };
         // A busy cluster always has a lag, and an idle one does not store its last log entries.
         let committed = *committed.get_or_insert(status.commit_index);
-        if backup.index >= committed || backup.lag_seconds == 0 {
+        let has_caught_up = backup.index >= committed || backup.lag_seconds == 0;
+        // A failing destination may have lost what it had stored.
+        if has_caught_up && backup.failure.is_none() {
             return if backup.recoverable { BackupState::Recoverable } else { BackupState::Behind };
         }
         if Instant::now() >= deadline {

@@ -90,7 +90,7 @@ fn destruction(report: &Report) -> Markup {
 fn backups(report: &Report) -> Markup {
     html! {
         dl {
-            dt { "Last scheduled backup, verified" } dd { (optional_time(report.cluster.last_backup_at)) }
+            dt { "Last scheduled backup stored" } dd { (optional_time(report.cluster.last_backup_at)) }
             @if let Some(failure) = &report.cluster.backup_failure { dt { "Last failure" } dd { (failure) } }
             dt { "Continuous backup" }
             dd {

@@ -19,6 +19,8 @@ pub(super) const LIMITS: &[&str] = &[
      listed if the key may have existed while that folder was written.",
     "Backups from before state format 6 are known only if a node found them in its backup folder. \
      A restore loses the records of later backups, and a crash can lose the record of a download.",
+    "A backup that its node reported as failed may still have been stored, without a record. A bucket \
+     with versioning keeps a deleted backup as an older version.",
     "Imported material, exports, backups of this key alone, and the data keys and derived keys \
      that applications received are outside the cluster's control.",
     "Destroying a CA's key ends no certificate that it has signed. Its intermediate CAs, including \

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use maud::{Markup, html};
-use model_types::{KeyFinding, Minting, Right};
+use model_types::{KeyFinding, Minting, Right, Span};
 use values::KekProtection;
 use values::report::{Report, RotationStatus};
 
 use crate::report::page::{list, time, words};
+
+/// How far the clocks of two nodes may differ.
+const CLOCK_TOLERANCE: Span = Span(5 * 60 * 1000);
 
 pub(super) fn summary(report: &Report) -> Markup {
     let Report { access, counts, records, .. } = report;
@@ -48,7 +51,8 @@ pub(super) fn summary(report: &Report) -> Markup {
     }
 }
 
-fn warnings(Report { counts, access, cluster, links, log, period, .. }: &Report) -> Vec<String> {
+fn warnings(report: &Report) -> Vec<String> {
+    let Report { counts, access, cluster, links, log, period, created_at, .. } = report;
     let finding = |finding| counts.findings.get(&finding).copied().unwrap_or(0);
     let counted = [
         ("Keys whose rotation is overdue", finding(KeyFinding::RotationOverdue)),
@@ -96,11 +100,19 @@ fn warnings(Report { counts, access, cluster, links, log, period, .. }: &Report)
             "There is no recovery kit, so losing every HSM loses every key.",
             cluster.recovery_kits.is_empty(),
         ),
-        ("No scheduled backup has been verified.", cluster.last_backup_at.is_none()),
+        ("No scheduled backup is known.", cluster.last_backup_at.is_none()),
+        (
+            "The last scheduled backup has a time in the future, so its age is unknown.",
+            cluster.last_backup_at.is_some_and(|at| at.0 > created_at.0 + CLOCK_TOLERANCE.0),
+        ),
         ("The last scheduled backup failed.", cluster.backup_failure.is_some()),
         (
             "The continuous backup is failing.",
             cluster.continuous_backup.as_ref().is_some_and(|chain| chain.failure.is_some()),
+        ),
+        (
+            "The continuous backup is more than a minute behind.",
+            cluster.continuous_backup.as_ref().is_some_and(|chain| chain.lag_seconds > 60),
         ),
         (
             "No recovery kit can open the continuous backup.",
