@@ -387,6 +387,25 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="west",severity="critical"}', value: 1}
 
+  - name: the time of the newest backup is in the future or missing, or the backup metrics disappear
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_backup_interval_seconds{job="future",instance="n1"}', values: "300+0x40"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="future",instance="n1"}', values: "31536000+0x40"}
+      - {series: 'strongroom_backup_interval_seconds{job="missing",instance="n1"}', values: "300+0x40"}
+      - {series: 'strongroom_backup_interval_seconds{job="ahead",instance="n1"}', values: "300+0x40"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="ahead",instance="n1"}', values: "60+60x40"}
+      - {series: 'strongroom_backup_interval_seconds{job="removed",instance="n1"}', values: "21600+0x5"}
+      - {series: 'strongroom_backup_lag_seconds{job="stopped",instance="n1"}', values: "0+0x5"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="future",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="missing",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomBackupUnobserved",alertstate="firing",job="removed",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomBackupUnobserved",alertstate="firing",job="stopped",severity="warning"}', value: 1}
+
   - name: the continuous backup recovers from a short delay, and later fails in three ways
     interval: 1m
     input_series:

@@ -214,17 +214,34 @@ groups:
           description: A scan should finish every `storage.scrub_interval`, which is one day by default.
           manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
-      # Another site may have made the newest backup.
+      # Another site may have made the newest backup. A time that is missing or in the future counts as no backup.
       - alert: StrongroomBackupOverdue
         expr: |
-          time() - max by (namespace, job) (strongroom_backup_newest_timestamp_seconds)
-          > 2 * max by (namespace, job) (strongroom_backup_interval_seconds)
+          time() - (
+            max by (namespace, job) (strongroom_backup_newest_timestamp_seconds < time() + 300)
+            or 0 * max by (namespace, job) (strongroom_backup_interval_seconds)
+          ) > 2 * max by (namespace, job) (strongroom_backup_interval_seconds)
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: The last two scheduled backups are missing.
+          summary: The last two scheduled backups are missing, or their time is unknown or in the future.
           description: The server logs and `strongroom status` show why the backups failed.
           manual: docs/operating/recovery.md#scheduled-backups
+
+      # Only nodes that make backups export these metrics, and the other backup alerts need them.
+      - alert: StrongroomBackupUnobserved
+        expr: |
+          count by (namespace, job) (max_over_time(strongroom_backup_interval_seconds[1d]))
+          unless count by (namespace, job) (strongroom_backup_interval_seconds)
+          or
+          count by (namespace, job) (max_over_time(strongroom_backup_lag_seconds[1d]))
+          unless count by (namespace, job) (strongroom_backup_lag_seconds)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: No node reports on the scheduled or the continuous backup any more.
+          description: The nodes that made backups are down, or their `[backup]` section has changed. The alert ends after a day.
+          manual: docs/operating/backups.md#continuous-backup
 
       - alert: StrongroomBackupBehind
         expr: max by (namespace, job) (strongroom_backup_lag_seconds) > 60
