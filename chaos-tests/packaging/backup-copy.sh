@@ -69,15 +69,20 @@ backup:
 END
 "$STRONGROOM_PYTHON" -B "$ROOT/helm/render.py" --values values.yaml --offline >chart.json
 mapfile -t job < <(jq -r '.[] | select(.kind == "CronJob") | .spec.jobTemplate.spec.template.spec.containers[0] | .command[], .args[]' chart.json)
-copy_both_ways() {
-    sh -fc "$(unit_command strongroom-backup-copy.service)"
-    "${job[@]}"
+unit=(sh -fc "$(unit_command strongroom-backup-copy.service)")
+"${unit[@]}"
+"${job[@]}"
+both_fail_with() {
+    ! "${unit[@]}" 2>unit.log || fail "the unit succeeded"
+    ! "${job[@]}" 2>job.log || fail "the Job succeeded"
+    for log in unit.log job.log; do grep -q "$1" $log || fail "$(cat $log)"; done
 }
-copy_both_ways
 expected=$(cd "$SOURCE" && find . -type f ! -name '.*' -exec sha256sum {} + | sort)
-echo "Losing the site. A copy from the empty directory must delete nothing."
+echo "Damaging and then losing the site. The copies must fail, and change nothing."
+truncate -s 1 "$SOURCE"/*.age
+both_fail_with 'immutable file modified'
 rm -r old "${SOURCE:?}"/*
-copy_both_ways
+both_fail_with 'has no full backup'
 
 for copy in "$DESTINATION" "$DESTINATION-chart"; do
     rm -rf backups new

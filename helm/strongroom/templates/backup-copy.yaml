@@ -39,12 +39,19 @@ spec:
           containers:
             - name: rclone
               image: {{ .image | default "docker.io/rclone/rclone:1.73.3" | quote }}
-              command: [rclone]
-              # `copy` never deletes, so a lost volume cannot empty the bucket. Hidden files are temporary or belong to this site.
+              # rclone reports success for an empty source, such as the wrong volume.
+              command:
+                - sh
+                - -c
+                - >-
+                  ls "$2" | grep -qx 'strongroom-.*[.]age' || { echo "$2 has no full backup: check backup.volume" >&2; exit 1; };
+                  exec rclone "$@"
+                - sh
+              # This never deletes or replaces, so a lost or damaged volume cannot harm the bucket. Hidden files are temporary or belong to this site.
               # Increments are copied in order, so that an interrupted copy rarely has a gap. If a node deletes a file meanwhile,
               # rclone lists the files again and retries.
               args: [copy, /var/backups/strongroom, {{ print ":s3:" .destination | quote }}, --exclude, ".*",
-                --check-first, --order-by, name, --s3-no-check-bucket, --config, /dev/null, --verbose]
+                --immutable, --size-only, --check-first, --order-by, name, --s3-no-check-bucket, --config, /dev/null, --verbose]
               envFrom:
                 - secretRef:
                     name: {{ .secretName | quote }}
