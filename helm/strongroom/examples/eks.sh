@@ -15,7 +15,8 @@ key=$(aws kms create-key --description 'Strongroom seal' --query KeyMetadata.Arn
 aws kms create-alias --alias-name alias/strongroom --target-key-id "$key"
 aws kms enable-key-rotation --key-id "$key"
 
-# Nodes never delete backups, so also add a lifecycle rule (docs/operating/backups.md).
+# Nodes never delete backups, so also add a lifecycle rule (docs/operating/buckets.md).
+# Never encrypt this bucket with a key from an external key store (XKS) that this cluster serves.
 aws s3 mb "s3://$BUCKET" --region "$BUCKET_REGION"
 aws s3api put-bucket-versioning --bucket "$BUCKET" --region "$BUCKET_REGION" --versioning-configuration Status=Enabled
 
@@ -44,6 +45,8 @@ kind: StorageClass
 metadata: {name: strongroom}
 # In EKS Auto Mode, use ebs.csi.eks.amazonaws.com.
 provisioner: ebs.csi.aws.com
+# This uses the account's default key for EBS. If that key may ever come from this cluster through XKS, name another
+# as kmsKeyId, because the nodes could not read their volumes after an outage.
 parameters: {type: gp3, encrypted: "true"}
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true

@@ -20,7 +20,7 @@ gcloud kms keys add-iam-policy-binding seal --keyring strongroom --location "$LO
     --role roles/cloudkms.cryptoKeyEncrypterDecrypter \
     --member "principal://iam.googleapis.com/projects/$number/locations/global/workloadIdentityPools/$PROJECT.svc.id.goog/subject/ns/kms/sa/strongroom"
 
-# Nodes never delete backups, so also add a lifecycle rule (docs/operating/backups.md). But a retried upload can
+# Nodes never delete backups, so also add a lifecycle rule (docs/operating/buckets.md). But a retried upload can
 # replace an object, for which Google requires the permission to delete. Soft deletion lets you undo its misuse.
 gcloud storage buckets create "gs://$BUCKET" --location "$BUCKET_LOCATION" --uniform-bucket-level-access \
     --public-access-prevention --soft-delete-duration 30d
