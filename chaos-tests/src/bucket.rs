@@ -72,6 +72,19 @@ impl Bucket {
         Ok(bucket)
     }
 
+    /// Like [`Self::start`], with versioning and a retention of one day for every new object.
+    pub async fn start_with_object_lock() -> Result<Self, RunError> {
+        let bucket = Self::start().await?;
+        let versioning =
+            "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+        bucket.request("PUT", "?versioning=", versioning).await?;
+        let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
+            <DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>\
+            </Rule></ObjectLockConfiguration>";
+        bucket.request("PUT", "?object-lock=", lock).await?;
+        Ok(bucket)
+    }
+
     fn spawn() -> Result<Self, RunError> {
         let folder = TempDir::with_prefix("strongroom-bucket-")?;
         let path = |name: &str| folder.path().join(name);

@@ -297,8 +297,13 @@ pub(crate) fn protocol_python() -> Outcome<(&'static str, PathBuf)> {
 /// A package of conda-forge, its version and its program.
 type CondaProgram = (&'static str, &'static str, &'static str);
 
-pub(crate) const AWS_CLIENTS: [CondaProgram; 2] =
-    [("awscli", "2.36", "aws"), ("go-sops", "3.13", "sops")];
+const AWS_CLI: CondaProgram = ("awscli", "2.36", "aws");
+pub(crate) const AWS_CLIENTS: [CondaProgram; 2] = [AWS_CLI, ("go-sops", "3.13", "sops")];
+
+/// Installs the AWS CLI. Returns the environment variable that names its program.
+pub(crate) fn aws_cli() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("AWS_CLI_BIN", conda_program(&AWS_CLI)?))
+}
 
 /// Installs Vault, cosign, OpenTofu and `others`, and returns a `PATH` that starts with them.
 pub(crate) fn kms_clients(others: &[CondaProgram]) -> Outcome<OsString> {

@@ -4,6 +4,7 @@ mod apply;
 pub(crate) mod backup;
 pub(crate) mod bootstrap;
 mod bucket;
+mod bucket_rules;
 mod doctor;
 pub(crate) mod drain;
 mod drill;

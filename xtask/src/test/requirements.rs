@@ -72,6 +72,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| Ok(variables([tools::seaweedfs()?])),
     },
     Requirement {
+        name: "aws-cli",
+        lowest_tier: Tier::Slow,
+        provide: |_| Ok(variables([tools::aws_cli()?])),
+    },
+    Requirement {
         name: "s3",
         lowest_tier: Tier::Full,
         provide: |_| {

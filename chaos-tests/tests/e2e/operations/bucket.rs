@@ -196,13 +196,7 @@ async fn a_rehearsal_changes_neither_the_objects_nor_the_restore_of_production()
 async fn a_large_backup_is_uploaded_in_parts_to_a_bucket_with_object_lock() {
     // Each key has 3 kB, and so has the stored result of its creation. A part has 8 MiB.
     const KEYS: usize = 1_500;
-    let bucket = Bucket::start().await.unwrap();
-    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
-    bucket.request("PUT", "?versioning=", versioning).await.unwrap();
-    let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
-        <DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>\
-        </Rule></ObjectLockConfiguration>";
-    bucket.request("PUT", "?object-lock=", lock).await.unwrap();
+    let bucket = Bucket::start_with_object_lock().await.unwrap();
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.direct(0);
     let labels: BTreeMap<_, _> =
