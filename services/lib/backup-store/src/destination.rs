@@ -3,9 +3,10 @@
 mod bucket;
 mod duplicate;
 mod folder;
+mod folder_reader;
+mod worker;
 
 use std::fmt;
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +15,11 @@ use raft_store::backup::RealFiles;
 use tokio::runtime::Handle;
 
 use self::bucket::BlockingBucket;
+pub use self::folder_reader::open_file;
+pub use self::worker::with_timeout;
+
+/// The largest file that is read. It is three times the largest that a node can upload.
+const FILE_BYTES_MAX: u64 = 256 << 30;
 
 /// Writes the contents of a new file.
 pub type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
@@ -65,9 +71,10 @@ impl Destination {
     /// Lists the names after `start_after` in ascending order. An empty `subfolder` is the top level.
     pub fn list(&self, subfolder: &str, start_after: Option<&str>) -> io::Result<Vec<Entry>> {
         let mut names = match &self.0 {
-            Kind::Folder(path) => {
-                folder::list(&path.join(subfolder))?.into_iter().map(|name| (name, 0)).collect()
-            }
+            Kind::Folder(path) => folder_reader::list(&path.join(subfolder))?
+                .into_iter()
+                .map(|name| (name, 0))
+                .collect(),
             Kind::Bucket(bucket) => bucket.list(subfolder, start_after)?,
         };
         names.retain(|(name, _)| !name.starts_with('.') && Some(name.as_str()) > start_after);
@@ -80,18 +87,20 @@ impl Destination {
         Ok(names.into_iter().map(entry).collect())
     }
 
-    /// Returns a file's size in bytes.
+    /// Returns a file's size in bytes. Fails with `InvalidData` if it is not a regular file.
     pub fn size(&self, file: &Entry) -> io::Result<u64> {
         match &self.0 {
-            Kind::Folder(path) => Ok(path.join(&file.path).metadata()?.len()),
+            Kind::Folder(path) => folder_reader::size(&path.join(&file.path)),
             Kind::Bucket(_) => Ok(file.listed_bytes),
         }
     }
 
     /// Opens a file for sequential reading.
     pub fn open(&self, file: &Entry) -> io::Result<Box<dyn Read>> {
+        // This also keeps a thread from waiting for a pipe's writer.
+        check_size(self.size(file)?)?;
         Ok(match &self.0 {
-            Kind::Folder(path) => Box::new(File::open(path.join(&file.path))?),
+            Kind::Folder(path) => open_file(&path.join(&file.path))?.0,
             Kind::Bucket(bucket) => Box::new(bucket.download(file.clone())),
         })
     }
@@ -123,6 +132,14 @@ impl Destination {
     pub fn locate(&self, path: &str) -> String {
         format!("{}/{path}", self.to_string().trim_end_matches('/'))
     }
+}
+
+fn check_size(bytes: u64) -> io::Result<()> {
+    if bytes <= FILE_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!("it has {bytes} bytes, but a backup must have at most {FILE_BYTES_MAX}");
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 impl fmt::Display for Destination {

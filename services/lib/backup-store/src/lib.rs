@@ -20,7 +20,7 @@ mod restore;
 mod retention;
 
 pub use chain::{is_chain_stored, newest_stored_index};
-pub use destination::{Destination, Entry, Fill};
+pub use destination::{Destination, Entry, Fill, open_file, with_timeout};
 pub use increment::{EncryptedIncrement, Increment, base_hash};
 pub use names::{BackupName, ChainName};
 pub use restore::{

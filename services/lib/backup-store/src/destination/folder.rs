@@ -10,15 +10,6 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::{Fill, duplicate};
 
-/// Lists a folder in which files may be appearing in the order of their names.
-pub(super) fn list(path: &Path) -> io::Result<Vec<String>> {
-    // One pass can miss a new file and still see its successor, which would look like a gap.
-    let last = RealFiles.list(path)?.into_iter().max();
-    let mut names = RealFiles.list(path)?;
-    names.retain(|name| Some(name) <= last.as_ref());
-    Ok(names)
-}
-
 pub(super) fn create_subfolder(files: &dyn Files, folder: &Path, name: &str) -> io::Result<()> {
     // Fail if the folder itself is missing, because it may be unmounted.
     files.list(folder)?;
