@@ -11,7 +11,7 @@ use backup_store::{BackupName, ChainName, Destination, Entry};
 use cluster_service::{WarningKind, Warnings};
 use futures_util::FutureExt;
 use model::{Records, view};
-use model_types::{LongWait, Span, Time};
+use model_types::{Lineage, LongWait};
 use raft_store::Replica;
 use tokio::sync::watch;
 
@@ -21,8 +21,6 @@ use crate::config::{BackupDestination, Config};
 const BUCKET_INTERVAL: Duration = Duration::from_secs(3);
 /// How often a member checks whether it must warn.
 const WARNING_INTERVAL: LongWait = LongWait::from_secs(15);
-/// The name of a backup has its time in whole seconds.
-const NAME_PRECISION: Span = Span(1000);
 const RESTORE_ONLY: &str = "`bootstrap.restore_only` is set, so no empty cluster is created. Run \
                             `strongroom restore` on one node";
 
@@ -34,7 +32,7 @@ pub(super) fn watch_objection(config: &Config) -> watch::Receiver<Option<String>
     let task = async move {
         while !sender.is_closed() {
             let reason = match guarded_bucket(&config) {
-                Some(bucket) => objection(&bucket.to_string(), backup_times(bucket).await),
+                Some(bucket) => objection(&bucket.to_string(), backup_names(bucket).await),
                 None => configured_objection(&config),
             };
             sender.send_replace(reason);
@@ -59,15 +57,14 @@ fn guarded_bucket(config: &Config) -> Option<Destination> {
     (is_bucket && !is_decided).then(|| destination.clone().open())
 }
 
-fn objection(bucket: &str, backups: io::Result<Vec<Time>>) -> Option<String> {
+fn objection(bucket: &str, backups: io::Result<Vec<BackupName>>) -> Option<String> {
     const WAIVER: &str = "set `bootstrap.new_cluster = true` on every node";
     match backups {
-        Ok(times) => times.into_iter().max().map(|newest| {
+        Ok(names) => names.iter().max_by_key(|name| name.index).map(|newest| {
             format!(
-                "{bucket} holds backups, the newest full one from {}, so no empty cluster is \
-                 created in their cluster's place. Run `strongroom restore` on one node. To start \
-                 without their keys, use another prefix, or {WAIVER}",
-                wire::Time(newest.0)
+                "{bucket} holds backups, such as {newest}, so no empty cluster is created in their \
+                 cluster's place. Run `strongroom restore` on one node. To start without their \
+                 keys, use another prefix, or {WAIVER}"
             )
         }),
         Err(error) => Some(format!(
@@ -80,15 +77,15 @@ fn objection(bucket: &str, backups: io::Result<Vec<Time>>) -> Option<String> {
 /// Keeps a member's warning about `bootstrap.new_cluster` up to date.
 pub(super) async fn keep_warning(mut config: Config, replica: Replica, warnings: Warnings) {
     loop {
-        let created_at = replica.read(|view| created_empty_at(view));
-        let warning = warning(&config, created_at).await;
+        let lineage = replica.read(|view| lineage_if_created_empty(view));
+        let warning = warning(&config, lineage).await;
         warnings.report(WarningKind::NewCluster, warning.map_or(Ok(()), Err));
         tokio::time::sleep(WARNING_INTERVAL.duration()).await;
         config = reread(config);
     }
 }
 
-async fn warning(config: &Config, created_at: Option<Time>) -> Option<String> {
+async fn warning(config: &Config, lineage: Option<Lineage>) -> Option<String> {
     let is_waived = config.bootstrap.as_ref()?.new_cluster;
     match &config.backup.as_ref()?.destination {
         BackupDestination::Bucket(_) => is_waived.then(|| {
@@ -98,41 +95,41 @@ async fn warning(config: &Config, created_at: Option<Time>) -> Option<String> {
         }),
         BackupDestination::Folder(_) if is_waived => None,
         BackupDestination::Folder(path) => {
-            let created_at = created_at?;
+            let lineage = lineage?;
             // An unreadable folder has its own warning.
-            let times = backup_times(Destination::folder(path.clone())).await.ok()?;
-            let newest = newest_before(&times, created_at)?;
+            let names = backup_names(Destination::folder(path.clone())).await.ok()?;
+            let newest = newest_foreign(&names, lineage)?;
             Some(format!(
-                "this cluster was created empty, but {} holds backups of an earlier cluster, the \
-                 newest full one from {}. If that cluster was lost, stop using this one and run \
-                 `strongroom restore` on empty nodes. Otherwise move those backups away",
-                path.display(),
-                wire::Time(newest.0)
+                "this cluster was created empty, but {} holds backups of an earlier cluster or of \
+                 another deployment, such as {newest}. If that cluster was lost, stop using this one \
+                 and run `strongroom restore` on empty nodes. Otherwise move those backups away",
+                path.display()
             ))
         }
     }
 }
 
-/// Returns when the nodes created this cluster, or `None` if an operator created or restored it.
-fn created_empty_at(records: &dyn Records) -> Option<Time> {
+/// Returns the lineage if the nodes created this cluster, and `None` if an operator created or
+/// restored it.
+fn lineage_if_created_empty(records: &dyn Records) -> Option<Lineage> {
     view::bootstrap_record(records).ok()??;
     let is_original = view::successions(records).ok()?.is_empty();
-    let first_member = view::members(records).ok()?.into_iter().min_by_key(|member| member.node)?;
-    is_original.then_some(first_member.joined_at)
+    is_original.then_some(view::cluster(records).ok()??.lineage)
 }
 
-fn newest_before(times: &[Time], created_at: Time) -> Option<Time> {
-    times.iter().copied().filter(|at| at.plus(NAME_PRECISION) <= created_at).max()
+/// The time in a name may come from a wrong clock, so only the lineage tells whose backup it is.
+fn newest_foreign(names: &[BackupName], lineage: Lineage) -> Option<&BackupName> {
+    names.iter().filter(|name| !name.is_of(lineage)).max_by_key(|name| name.index)
 }
 
-/// Lists the times of the full backups, including those of which only increments are left. It reads
-/// no file, because nodes need no permission for that.
-async fn backup_times(destination: Destination) -> io::Result<Vec<Time>> {
+/// Lists the full backups, including those of which only increments are left. It reads no file,
+/// because nodes need no permission for that.
+async fn backup_names(destination: Destination) -> io::Result<Vec<BackupName>> {
     let entries = tokio::task::spawn_blocking(move || destination.list("", None)).await??;
     let name = |entry: &Entry| {
         BackupName::parse(entry.name()).or_else(|| Some(ChainName::parse(entry.name())?.base))
     };
-    Ok(entries.iter().filter_map(name).map(|name| name.at).collect())
+    Ok(entries.iter().filter_map(name).collect())
 }
 
 /// Lets an operator change `new_cluster` and `restore_only` without a restart. Ignores a file that is
@@ -146,16 +143,19 @@ fn reread(mut config: Config) -> Config {
 
 #[cfg(test)]
 mod tests {
+    use model_types::Time;
+
     use super::*;
+
+    fn name(lineage: u8, day: u64, index: u64) -> BackupName {
+        BackupName::new(Lineage([lineage; 16]), Time(day * 86_400_000), index)
+    }
 
     #[test]
     fn only_a_bucket_that_is_known_to_be_empty_allows_a_new_cluster() {
         assert_eq!(objection("s3://b/p", Ok(Vec::new())), None);
-        let full = objection("s3://b/p", Ok(vec![Time(86_400_000), Time(0)])).unwrap();
-        assert!(
-            full.starts_with("s3://b/p holds backups") && full.contains("1970-01-02"),
-            "{full}"
-        );
+        let full = objection("s3://b/p", Ok(vec![name(1, 1, 9), name(1, 365, 5)])).unwrap();
+        assert!(full.starts_with("s3://b/p holds backups") && full.contains("19700102"), "{full}");
         let unknown = objection("s3://b/p", Err(io::Error::other("access denied"))).unwrap();
         assert!(
             unknown.starts_with("cannot tell") && unknown.contains("access denied"),
@@ -164,10 +164,10 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_from_the_first_second_of_a_cluster_is_its_own() {
-        let created_at = Time(5_900);
-        assert_eq!(newest_before(&[Time(5_000), Time(6_000)], created_at), None);
-        let times = [Time(3_000), Time(4_000), Time(5_000)];
-        assert_eq!(newest_before(&times, created_at), Some(Time(4_000)));
+    fn the_time_in_a_name_does_not_decide_whose_backup_it_is() {
+        let own = Lineage([1; 16]);
+        assert_eq!(newest_foreign(&[name(1, 0, 5)], own), None);
+        let names = [name(1, 0, 5), name(2, 99_000, 3)];
+        assert_eq!(newest_foreign(&names, own), Some(&names[1]));
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::process::{Output, Stdio};
-use std::time::Duration;
 
 use chaos_tests::bucket::Bucket;
 use chaos_tests::dev_cluster::{binary, reserve_address};
@@ -177,8 +176,6 @@ async fn backups_in_a_folder_allow_a_new_cluster_with_a_warning() {
     assert!(!status.contains(WARNING), "{status}");
 
     lose_every_node(&mut fixture);
-    // The name of a backup has whole seconds, so the next cluster must start in a later one.
-    tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.start(0);
     let workstation = Workstation::init(&fixture).await;
     eventually("status warns", async || workstation.status().await.contains(WARNING)).await;
