@@ -1,5 +1,5 @@
 //! Follows "Hosts" in docs/operating/deploy.md verbatim on simulated hosts, replaces one, destroys them
-//! all, and follows "Restore a deployment" in docs/operating/recovery.md on new ones.
+//! all three times, and each time follows "Restore a deployment" in docs/operating/recovery.md.
 
 use std::fs;
 
@@ -73,19 +73,41 @@ async fn two_sites_and_an_arbiter_are_set_up_and_restored_as_documented() {
     };
     assert_ne!(id_of_replaced(&check_cluster(&hosts, "cluster").await), id_of_replaced(&first));
 
-    // Only the bucket and the workstation's files survive.
+    let mut hosts = hosts;
+    let mut ids = vec![first["cluster_id"].clone()];
+    for disaster in 1..=3 {
+        hosts = lose_every_host(hosts, &bucket).await;
+        let mut options = "";
+        if disaster == 3 {
+            // The operator has kept only the id, and moves the backups to a new prefix.
+            let prepare = "mv restored earlier; mkdir restored; cp earlier/cluster-id restored
+                sed -i 's/\"production\"/\"new\"/' deployment.toml; grep -q '\"new\"' deployment.toml";
+            run(&hosts, prepare).await;
+            options = " --from s3://backups/production";
+        }
+        restore(&hosts, options).await;
+        let id = check_cluster(&hosts, "restored").await["cluster_id"].clone();
+        assert!(!ids.contains(&id), "{id}");
+        ids.push(id);
+        // Each restore rotates the key, so only the newest cluster decrypts everything.
+        let script = format!(
+            "{APPLICATION}\necho order 17 | strongroom encrypt --key orders > order-{disaster}
+            for file in order order-*; do strongroom decrypt $file; done"
+        );
+        assert_eq!(run(&hosts, &script).await, "order 17\n".repeat(disaster + 1));
+    }
+    assert!(!bucket.list("new", ".increment").await.expect("listed").is_empty());
+}
+
+/// Returns new hosts. Only the bucket and the workstation's files survive.
+async fn lose_every_host(hosts: Hosts, bucket: &Bucket) -> Hosts {
     let saved = tempfile::tempdir().expect("a folder");
     fs::rename(hosts.workstation(), saved.path().join("files")).expect("moved");
     drop(hosts);
     let hosts = start_hosts().await;
     hosts.expose(bucket.address);
     fs::rename(saved.path().join("files"), hosts.workstation()).expect("moved");
-    restore(&hosts).await;
-    assert_ne!(check_cluster(&hosts, "restored").await["cluster_id"], first["cluster_id"]);
-    assert_eq!(
-        run(&hosts, &format!("{APPLICATION}\nstrongroom decrypt order")).await,
-        "order 17\n"
-    );
+    hosts
 }
 
 async fn start_hosts() -> Hosts {
@@ -99,14 +121,14 @@ async fn start_hosts() -> Hosts {
 }
 
 /// Restores with no more shares and operator keys than the thresholds require.
-async fn restore(hosts: &Hosts) {
+async fn restore(hosts: &Hosts, options: &str) {
     let collect = "mkdir -p restored/secrets; cd cluster/secrets
-        cp --parents backup.key aws-credentials kit/*-[245]-of-5 operators/{bob,carol}.pem ../../restored/secrets";
+        cp -f --parents backup.key aws-credentials kit/*-[245]-of-5 operators/{bob,carol}.pem ../../restored/secrets";
     run(hosts, collect).await;
     let mut manual = Manual::read("operating/recovery.md", "Restore a deployment");
     let mut script = String::new();
     for _step in ["restore", "install and finish", "resume"] {
-        let block = manual.next("sh");
+        let block = manual.next("sh").replace("/restore.sh", &format!("/restore.sh{options}"));
         run(hosts, &block).await;
         script += &block;
     }

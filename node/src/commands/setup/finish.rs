@@ -62,6 +62,12 @@ impl Finish {
         sink::add(client, &sink).await?;
         let options = tokens::replace_bootstrap_token(&connection, &folder).await?;
         let verdict = cli::run(cli::Command::Doctor, options).await;
+        print_stderr(format_args!(
+            "\nThe cluster's id is {}. Keep {} with the backup key, in place of any earlier id, \
+             because a restore may need it.",
+            connection.status.cluster_id,
+            folder.cluster_id().display()
+        ));
         print_stderr(custody::instructions(&layout, &folder));
         Ok(verdict)
     }

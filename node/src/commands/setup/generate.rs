@@ -8,6 +8,7 @@ use cli::{CliError, kit};
 use crypto::admission::OperatorsFile;
 use crypto::backup::{Identities, Recipient};
 use crypto::sign::OperatorKey;
+use model_types::ClusterId;
 
 use super::description::{Description, Operators, Role};
 use super::folder::{self, Folder, GeneratedFile, in_file};
@@ -27,7 +28,8 @@ pub(crate) struct Generate {
     /// new nodes or as replacements; without a name, of all
     #[arg(long, value_name = "NAME", num_args = 0..)]
     join: Option<Vec<String>>,
-    /// Write the files that bring a lost cluster back from its backups
+    /// Write the files that bring a lost cluster back from its backups. The file `cluster-id` in
+    /// the folder says which cluster that is
     #[arg(long, conflicts_with = "join")]
     restore: bool,
 }
@@ -65,6 +67,7 @@ impl Generate {
         // Find every mistake before the first secret is created.
         targets.iter().try_for_each(|target| render(target, &[]).map(drop))?;
         sink::request(&description)?;
+        let lost_cluster = if self.restore { recorded_cluster(&folder)? } else { None };
 
         let bootstrap = if is_new_cluster {
             bootstrap_files(&description, &folder, &self.deployment.operator_keys)?
@@ -82,6 +85,10 @@ impl Generate {
                 folder::replace(&path.join(file.name), &file.bytes)?;
             }
             let start = self.start(&layout, target);
+            if start == Start::Restore && matches!(target.platform, Platform::Host(_)) {
+                let script = host_files::restore_script(target, lost_cluster);
+                folder::replace(&path.join(script.name), &script.bytes)?;
+            }
             if start != Start::Bootstrap {
                 // Copies from an earlier run must not travel to a host that joins.
                 for name in BOOTSTRAP_FILES {
@@ -110,7 +117,17 @@ impl Generate {
     }
 }
 
-/// Returns all files of a target. Only a target that bootstraps gets the files in `bootstrap`.
+/// Returns the cluster that was last set up or restored from this folder.
+fn recorded_cluster(folder: &Folder) -> Result<Option<ClusterId>, CliError> {
+    let file = folder.cluster_id();
+    if !file.exists() {
+        return Ok(None);
+    }
+    let id = ClusterId::parse(folder::read(&file)?.trim());
+    id.map(Some).ok_or_else(|| in_file(&file, "a cluster id must have 32 hexadecimal digits"))
+}
+
+/// Returns the files that install a target. Only a target that bootstraps gets the files in `bootstrap`.
 pub(super) fn render(
     description: &Description,
     layout: &Layout<'_>,

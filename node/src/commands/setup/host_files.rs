@@ -7,6 +7,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use cli::CliError;
+use model_types::ClusterId;
 
 use super::description::{Description, Host, Role};
 use super::folder::{GeneratedFile, shell_word};
@@ -142,9 +143,6 @@ pub(super) fn render(
     let install = script(&variables, include_str!("install.sh"));
     files.push(GeneratedFile::new("install.sh", install));
     files.push(GeneratedFile::new(CONFIG_FILE, config));
-    if start == Start::Restore {
-        files.push(GeneratedFile::new("restore.sh", restore_script(target)));
-    }
     Ok(files)
 }
 
@@ -275,7 +273,11 @@ fn writable_directories(
     Ok(directories.into_iter().collect::<Vec<_>>().join(" "))
 }
 
-fn restore_script(target: &Target<'_>) -> String {
+/// Returns the script that restores `lost_cluster`, or else the only cluster that has backups.
+pub(super) fn restore_script(
+    target: &Target<'_>,
+    lost_cluster: Option<ClusterId>,
+) -> GeneratedFile {
     let settings = &target.settings;
     let source = match settings.text("backup.s3.bucket") {
         Some(bucket) => {
@@ -283,12 +285,16 @@ fn restore_script(target: &Target<'_>) -> String {
         }
         None => settings.text("backup.folder").unwrap_or_default().to_owned(),
     };
-    let has_archive = settings.get("backup.audit") != Some(&false.into());
-    let mut variables =
-        vec![("source", &*source), ("audit", if has_archive { &source } else { "" })];
-    variables.extend(target.bucket_variables());
-    variables.extend(settings.text("backup.s3.ca_file").map(|file| ("AWS_CA_BUNDLE", file)));
-    script(&variables, include_str!("restore.sh"))
+    let cluster = lost_cluster.map(|id| id.to_string()).unwrap_or_default();
+    let setting = |key| settings.text(key).unwrap_or_default();
+    let variables = [
+        ("source", &*source),
+        ("cluster", &cluster),
+        ("region", setting("backup.s3.region")),
+        ("endpoint", setting("backup.s3.endpoint")),
+        ("ca_file", setting("backup.s3.ca_file")),
+    ];
+    GeneratedFile::new("restore.sh", script(&variables, include_str!("restore.sh")))
 }
 
 fn script(variables: &[(&str, &str)], body: &str) -> String {

@@ -1,6 +1,6 @@
 # Restores the newest backup on this host, starts the node, and prints the new cluster's credentials. Run it as root.
 # Standard input is a tar archive with backup.key, kit/, operators/ and, for a bucket, aws-credentials. Arguments go
-# to `strongroom restore`.
+# to `strongroom restore`. --from, --cluster and the AWS_ variables replace what the description says.
 # shellcheck shell=sh disable=SC2154 # The variables are written above this text.
 set -eu
 config=/etc/strongroom/node.toml
@@ -19,11 +19,18 @@ done
 for share in kit/*; do
     [ ! -e "$share" ] || set -- "$@" --kit-share "$share"
 done
-[ -z "$audit" ] || set -- "$@" --audit "$audit"
+for argument; do
+    case $argument in
+    --from | --from=*) source= ;;
+    --cluster | --cluster=*) cluster= ;;
+    esac
+done
+[ -z "$source" ] || set -- "$@" --from "$source"
+[ -z "$cluster" ] || set -- "$@" --cluster "$cluster"
 [ ! -e aws-credentials ] || export AWS_SHARED_CREDENTIALS_FILE="$secrets/aws-credentials"
-export AWS_REGION AWS_ENDPOINT_URL AWS_CA_BUNDLE
-runuser -u strongroom -- strongroom restore --config $config --from "$source" --identity backup.key \
-    --suspend-credentials "$@"
+export AWS_REGION="${AWS_REGION-$region}" AWS_ENDPOINT_URL="${AWS_ENDPOINT_URL-$endpoint}"
+export AWS_CA_BUNDLE="${AWS_CA_BUNDLE-$ca_file}"
+runuser -u strongroom -- strongroom restore --config $config --identity backup.key --suspend-credentials "$@"
 
 cd /
 systemctl enable --now strongroom >&2

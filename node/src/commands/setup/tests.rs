@@ -174,6 +174,15 @@ fn a_restore_needs_the_old_backup_key_and_cannot_bootstrap() {
         assert_eq!(workstation.path("out").join(host).join("restore.sh").exists(), host == "a1");
     }
     assert_eq!(workstation.config("a1").backup.unwrap().recipients, key.recipients());
+
+    let id = "ab".repeat(16);
+    fs::write(workstation.path("out/cluster-id"), format!("{id}\n")).unwrap();
+    workstation.generate(&["--restore"]).unwrap();
+    let script = fs::read_to_string(workstation.path("out/a1/restore.sh")).unwrap();
+    assert!(
+        script.lines().any(|line| line.starts_with("cluster=") && line.contains(&id)),
+        "{script}"
+    );
 }
 
 #[test]
