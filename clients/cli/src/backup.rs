@@ -83,9 +83,14 @@ pub struct StateSelection {
     /// The cluster whose backups to use, if the folder or bucket has those of several
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     pub cluster: Option<ClusterId>,
-    /// If a file is missing or damaged, use the last state before it; later keys and revocations are lost
+    /// If a file is missing, damaged or archived, use the last state before it; or restore one file
+    /// although newer increments are beside it. Later keys and revocations are lost
     #[arg(long)]
     pub accept_incomplete: bool,
+    /// Use a cluster although another was restored or recovered from it and has more keys, which is
+    /// right if that one was a rehearsal
+    #[arg(long)]
+    pub accept_superseded: bool,
 }
 
 pub(crate) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
@@ -101,7 +106,8 @@ pub struct Drill {
     #[arg(long = "share", value_name = "FILE", num_args = 1.., required = true,
         value_hint = ValueHint::FilePath)]
     pub shares: Vec<PathBuf>,
-    /// Record the result, passed or failed, in the live cluster's audit log
+    /// Record the result, passed or failed, in the live cluster's audit log. That cluster is the
+    /// default for `--cluster`
     #[arg(long)]
     pub record: bool,
 }

@@ -10,7 +10,7 @@ use cli::backup::Verify;
 use cli::{CliError, GlobalOptions, facts};
 use serde::Serialize;
 
-use super::backup_source::{Coverage, load};
+use super::backup_source::{Coverage, Purpose, load};
 use super::key_counts::{KeyCounts, describe_linked};
 use super::kits::{CoveringKit, covering_kits};
 use crate::logging::print_stderr;
@@ -76,7 +76,7 @@ fn describe_kits(kits: &[CoveringKit]) -> String {
 
 fn verify_backup(options: &Verify) -> Result<BackupReport, CliError> {
     let (LoadedBackup { records, summary, cluster, .. }, coverage) =
-        load(options).map_err(CliError::local)?;
+        load(options, Purpose::Verify).map_err(CliError::local)?;
     let to_error =
         |error: String| CliError::local(format_args!("{}: {error}", options.file.display()));
     let key_counts = KeyCounts::count(&records).map_err(|error| to_error(error.to_string()))?;

@@ -1,31 +1,46 @@
 //! Reads the backup that a command's arguments name: a file, a folder or a bucket.
 
+mod newer_states;
+mod until;
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use backup_store::{
-    BackupFailure, BackupReader, ChainName, Destination, LoadedBackup, Progress, Selection,
-};
+use backup_store::{BackupFailure, BackupReader, Destination, LoadedBackup, Progress, Selection};
 use cli::backup::{StateSelection, Verify};
 use crypto::backup::{Identities, IdentityError};
-use model::LaterRevocation;
-use model_types::Time;
+use model::{LaterRevocation, view};
+use model_types::{ClusterId, Time};
 use outbound::BucketConfig;
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 
-use super::key_counts::KeyCounts;
 use crate::logging::print_stderr;
 
 /// How many increments are verified between two lines of progress.
 const INCREMENTS_PER_REPORT: usize = 500;
+/// How far a cluster's clock may be ahead of this machine's.
+const CLOCK_SKEW_MAX_MS: u64 = 5 * 60 * 1000;
 
 /// Runs the requests to a bucket, because not every command has a runtime that is free to.
 static BUCKET_RUNTIME: LazyLock<io::Result<Runtime>> =
     LazyLock::new(|| Builder::new_multi_thread().worker_threads(2).enable_all().build());
+
+/// Why a state is read. It decides what happens if the destination has a newer one.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Purpose {
+    /// Refuses a superseded cluster, and a single file that has newer increments beside it.
+    Restore,
+    /// Refuses a superseded cluster in a folder or a bucket, as a restore would.
+    Verify,
+    /// Chooses this running cluster among several. Nothing supersedes it.
+    DrillLive(ClusterId),
+    /// Takes something from a state, which need not be the newest.
+    Inspect,
+}
 
 /// Which changes a loaded state contains, as the commands report it.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -42,11 +57,36 @@ pub(super) struct Coverage {
     /// With `--until`, what the source's most recent state has revoked since.
     #[serde(skip_serializing_if = "Option::is_none")]
     omitted_revocations: Option<Vec<LaterRevocation>>,
+    /// Whether `--until` may also have left out changes from before its time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    may_omit_earlier_changes: bool,
+    /// The restores and recoveries that led to the state's cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) origin: Option<String>,
     #[serde(skip)]
     pub(super) other_warnings: Vec<String>,
 }
 
 impl Coverage {
+    fn of(backup: &LoadedBackup) -> Result<Self, BackupFailure> {
+        let history = view::successions(&backup.records);
+        let history = history.map_err(|error| BackupFailure::Damaged(error.to_string()))?;
+        let chain = backup.chain.clone().unwrap_or_default();
+        Ok(Self {
+            complete_at: wire::Time(backup.complete_at.0),
+            full_backup: backup.chain.is_some().then_some(chain.full_backup),
+            increments: chain.increments,
+            problems: chain.problems,
+            origin: (!history.is_empty()).then(|| backup_store::describe_origin(&history)),
+            other_warnings: chain
+                .ignored
+                .iter()
+                .map(|reason| format!("ignored {reason}"))
+                .collect(),
+            ..Self::default()
+        })
+    }
+
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
         let mut facts = vec![("complete up to", self.complete_at.to_string())];
         if let Some(name) = &self.full_backup {
@@ -55,14 +95,20 @@ impl Coverage {
                 ("increments", self.increments.to_string()),
             ]);
         }
+        facts.extend(self.origin.clone().map(|origin| ("origin", origin)));
         facts
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
         let problems =
             self.problems.iter().map(|problem| format!("the state is incomplete: {problem}"));
+        let kind = if self.may_omit_earlier_changes {
+            "a revocation, possibly from before that time"
+        } else {
+            "a later revocation"
+        };
         let omitted = self.omitted_revocations.iter().flatten().map(|omitted| {
-            format!("--until omits a later revocation: {}: {}", omitted.subject, omitted.change)
+            format!("--until omits {kind}: {}: {}", omitted.subject, omitted.change)
         });
         problems.chain(omitted).chain(self.other_warnings.iter().cloned()).collect()
     }
@@ -75,10 +121,13 @@ impl Coverage {
 }
 
 /// Reads and verifies the state that the arguments of `backup verify` or `backup drill` name.
-pub(super) fn load(options: &Verify) -> Result<(LoadedBackup, Coverage), BackupFailure> {
+pub(super) fn load(
+    options: &Verify,
+    purpose: Purpose,
+) -> Result<(LoadedBackup, Coverage), BackupFailure> {
     let identities = identities(&options.identity).map_err(BackupFailure::Inconclusive)?;
     let scratch = options.scratch.clone().unwrap_or_else(std::env::temp_dir);
-    read(&options.file, &identities, options.state, &|| scratch_file(&scratch))
+    read(&options.file, &identities, options.state, purpose, &|| scratch_file(&scratch))
 }
 
 /// Reads and verifies a state. `scratch` creates an empty file for a decrypted full backup.
@@ -86,97 +135,65 @@ pub(super) fn read(
     source: &Path,
     identities: &Identities,
     state: StateSelection,
+    purpose: Purpose,
     scratch: &dyn Fn() -> io::Result<File>,
 ) -> Result<(LoadedBackup, Coverage), BackupFailure> {
     let selection = Selection {
         until: state.until.map(|until| Time(until.0)),
         cluster: state.cluster,
+        live_cluster: if let Purpose::DrillLive(id) = purpose { Some(id) } else { None },
         accepts_incomplete: state.accept_incomplete,
     };
     let reader = BackupReader { identities, selection, scratch, progress: &TerminalProgress };
-    let is_file = if is_bucket(source) {
-        source.extension().is_some_and(|extension| extension == "age" || extension == "increment")
-    } else {
-        !source.is_dir()
-    };
-    if is_file {
+    if is_file(source).map_err(|error| BackupFailure::inconclusive(&source.display(), &error))? {
         let backup = read_file(&reader, source)?;
-        let complete_at = wire::Time(backup.complete_at.0);
-        let other_warnings = later_changes_warning(source, &backup).into_iter().collect();
-        return Ok((backup, Coverage { complete_at, other_warnings, ..Coverage::default() }));
+        let mut coverage = Coverage::of(&backup)?;
+        if let Some(parent) = source.parent().filter(|_| !is_stream(source)) {
+            let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+            let folder = destination(parent).map_err(BackupFailure::Inconclusive)?;
+            newer_states::check_beside_file(
+                &reader,
+                &folder,
+                &backup,
+                state,
+                purpose,
+                &mut coverage,
+            )?;
+        }
+        return Ok((backup, coverage));
     }
     let destination = destination(source).map_err(BackupFailure::Inconclusive)?;
     let backup = reader.read_destination(&destination)?;
-    let chain = backup.chain.clone().unwrap_or_default();
-    let mut coverage = Coverage {
-        complete_at: wire::Time(backup.complete_at.0),
-        full_backup: Some(chain.full_backup),
-        increments: chain.increments,
-        problems: chain.problems,
-        omitted_revocations: None,
-        other_warnings: chain.ignored.iter().map(|reason| format!("ignored {reason}")).collect(),
-    };
-    let has_secret =
-        model::view::increment_secret(&backup.records).is_ok_and(|secret| secret.is_some());
-    if has_secret && chain.increments == 0 && selection.until.is_none() {
+    let mut coverage = Coverage::of(&backup)?;
+    newer_states::check_successors(&reader, &destination, &backup, state, purpose, &mut coverage)?;
+    let has_secret = view::increment_secret(&backup.records).is_ok_and(|secret| secret.is_some());
+    if let Some(until) = selection.until {
+        until::report_omissions(reader, &destination, &backup, until, &mut coverage);
+    } else if has_secret && coverage.increments == 0 {
         let warning = "the cluster has used continuous backup, but this full backup has no increments \
                        here: check that its subfolder was copied too";
         coverage.other_warnings.push(warning.into());
     }
-    if selection.until.is_some() {
-        // Damage after the chosen time may be the very reason for `--until`, so it only warns.
-        let problems = compare_with_newest(reader, &destination, &backup, &mut coverage)
-            .unwrap_or_else(|failure| vec![failure.to_string()]);
-        let warn = |problem| {
-            format!("--until may omit keys and revocations that are not listed: {problem}")
-        };
-        coverage.other_warnings.extend(problems.iter().map(warn));
-    }
     Ok((backup, coverage))
 }
 
-/// Warns if the folder or prefix of a single backup file has increments that continue it.
-fn later_changes_warning(file: &Path, backup: &LoadedBackup) -> Option<String> {
-    let parent = file.parent().filter(|_| file != Path::new("-"))?;
-    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-    let entries = destination(parent).ok()?.list("", None).ok()?;
-    let mut chains = entries.iter().filter_map(|entry| ChainName::parse(entry.name()));
-    chains
-        .any(|chain| chain.cluster == backup.cluster.id && chain.base.index >= backup.summary.index)
-        .then(|| {
-            format!(
-                "this file lacks the later keys and revocations that are stored beside it: name {} to include them",
-                parent.display()
-            )
-        })
+/// Whether a time of the replicated clock is ahead of this machine's. That clock never goes back,
+/// so it stands still until the true time has caught up.
+pub(super) fn is_in_future(time: wire::Time) -> bool {
+    time.0.saturating_sub(wire::Time::now().0) > CLOCK_SKEW_MAX_MS
 }
 
-/// Adds to `coverage` what `backup` lacks of the most recent state. Returns that state's problems.
-fn compare_with_newest(
-    reader: BackupReader<'_>,
-    source: &Destination,
-    backup: &LoadedBackup,
-    coverage: &mut Coverage,
-) -> Result<Vec<String>, BackupFailure> {
-    let selection =
-        Selection { until: None, cluster: Some(backup.cluster.id), accepts_incomplete: true };
-    let newest = BackupReader { selection, ..reader }.read_destination(source)?;
-    let unreadable = |error| BackupFailure::inconclusive(source, &error);
-    let omitted = model::later_revocations(&backup.records, &newest.records).map_err(unreadable)?;
-    coverage.omitted_revocations = Some(omitted.into_iter().collect());
-    let before = KeyCounts::count(&backup.records).map_err(unreadable)?;
-    let after = KeyCounts::count(&newest.records).map_err(unreadable)?;
-    let problems = newest.chain.unwrap_or_default().problems;
-    if newest.summary.index == backup.summary.index && problems.is_empty() {
-        coverage.other_warnings.push("--until omits nothing: this is the most recent state".into());
-    } else if after.versions > before.versions {
-        coverage.other_warnings.push(format!(
-            "--until omits later key material, so the data under it will not decrypt (keys: {}, key versions: {})",
-            after.keys.saturating_sub(before.keys),
-            after.versions - before.versions
-        ));
+fn is_file(source: &Path) -> io::Result<bool> {
+    if is_bucket(source) {
+        return Ok(source.extension().is_some_and(|end| end == "age" || end == "increment"));
     }
-    Ok(problems)
+    backup_store::with_timeout(source, |path| Ok(!path.is_dir()))
+}
+
+/// Whether the path names an inherited descriptor. Its writer may take any time, and it has no folder.
+fn is_stream(path: &Path) -> bool {
+    path == Path::new("-")
+        || ["/dev/stdin", "/dev/fd", "/proc/self/fd"].iter().any(|start| path.starts_with(start))
 }
 
 fn read_file(reader: &BackupReader<'_>, path: &Path) -> Result<LoadedBackup, BackupFailure> {
@@ -195,8 +212,14 @@ fn read_file(reader: &BackupReader<'_>, path: &Path) -> Result<LoadedBackup, Bac
         let bytes = bucket.size(entry).map_err(unreadable)?;
         return reader.read_file(&name, bucket.open(entry).map_err(unreadable)?, bytes);
     }
-    if name.contains("://") && !path.exists() {
-        return Err(BackupFailure::inconclusive(&name, &"a URL must be `s3://BUCKET/PREFIX`"));
+    if !is_stream(path) {
+        let (file, bytes) = backup_store::open_file(path).map_err(|error| {
+            if name.contains("://") && error.kind() == io::ErrorKind::NotFound {
+                return BackupFailure::inconclusive(&name, &"a URL must be `s3://BUCKET/PREFIX`");
+            }
+            unreadable(error)
+        })?;
+        return reader.read_file(&name, file, bytes);
     }
     let file = if path == Path::new("-") {
         io::stdin().as_fd().try_clone_to_owned().map(File::from)

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use self::staleness::{LiveBackup, Staleness};
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
-use super::backup_source::{Coverage, load};
+use super::backup_source::{Coverage, Purpose, load};
 use super::key_counts::describe_linked;
 use super::kits::check_kit;
 use crate::logging::print_stderr;
@@ -66,7 +66,9 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
         None => Ok(None),
     };
     print_stderr("[1/4] decrypting and verifying the backup");
-    let loaded = tokio::task::block_in_place(|| load(&options.backup));
+    let live_cluster = live.iter().flatten().find_map(LiveBackup::cluster);
+    let purpose = live_cluster.map_or(Purpose::Verify, Purpose::DrillLive);
+    let loaded = tokio::task::block_in_place(|| load(&options.backup, purpose));
 
     // No file has had a name so far, so a signal could simply end the process.
     let stop = catch_signals().map_err(CliError::local)?;

@@ -13,8 +13,6 @@ const NAMED_MAX: usize = 10;
 #[derive(Default, Serialize)]
 pub(super) struct KeyCounts {
     pub(super) keys: u64,
-    #[serde(skip)]
-    pub(super) versions: u64,
     /// The number of keys in each namespace that has any.
     pub(super) keys_by_namespace: BTreeMap<String, u64>,
     /// The keys among `keys` whose private keys are in a signing token, and not in the state.
@@ -29,7 +27,6 @@ impl KeyCounts {
         while !page.is_empty() {
             for key in page.iter().filter(|key| key.namespace != Namespace::SYSTEM) {
                 key_counts.keys += 1;
-                key_counts.versions += u64::from(key.latest().0);
                 *key_counts.keys_by_namespace.entry(key.namespace.to_string()).or_default() += 1;
             }
             page = view::all_keys(records, page.last(), PAGE_SIZE)?;

@@ -16,7 +16,7 @@ use model_types::KitId;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::Serialize;
 
-use super::backup_source;
+use super::backup_source::{self, Purpose};
 use super::kits::check_kit;
 
 #[derive(Serialize)]
@@ -60,7 +60,7 @@ fn drill_backup(
     // A drill must work on a machine without a writable disk.
     let scratch = || Ok(memfd_create("backup", MemfdFlags::CLOEXEC)?.into());
     let identities = backup_source::identities(identity).map_err(CliError::local)?;
-    let read = backup_source::read(file, &identities, state, &scratch);
+    let read = backup_source::read(file, &identities, state, Purpose::Inspect, &scratch);
     let (LoadedBackup { records, summary, .. }, coverage) = read.map_err(CliError::local)?;
     coverage.print_warnings();
     let id = KitId(kit.id());

@@ -23,7 +23,7 @@ use trust::{KitStatement, MemberStatement};
 
 use self::empty_node::EmptyNode;
 use super::archives::AuditArchives;
-use super::backup_source;
+use super::backup_source::{self, Purpose};
 use super::init::readmit_expected;
 use super::kits::escrowed_kek;
 use super::shared::{CONFIG, run_offline, text};
@@ -94,7 +94,8 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         let identities = backup_source::identities(&identity)?;
         let scratch = || backup_source::scratch_file(&disk);
         let (backup, coverage) =
-            backup_source::read(&from, &identities, restore.state, &scratch).map_err(text)?;
+            backup_source::read(&from, &identities, restore.state, Purpose::Restore, &scratch)
+                .map_err(text)?;
         let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
         Ok::<_, String>((backup, coverage, archives))
     });
@@ -105,6 +106,9 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         "the backup is {verdict}: cluster {} at index {}, {} records, complete up to {}",
         backup.summary.cluster, backup.summary.index, backup.summary.records, coverage.complete_at
     ));
+    if let Some(origin) = &coverage.origin {
+        print_stderr(format_args!("that cluster was {origin}"));
+    }
     let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster));
     let tombstones = tombstones.transpose()?;
     let credentials =

@@ -177,7 +177,13 @@ async fn a_rehearsal_changes_neither_the_objects_nor_the_restore_of_production()
     production.cluster.restart(0).await;
     let later = create_and_encrypt(&production.cluster.client(), "later").await;
     let choice = format!("--cluster {production_id}");
-    production.await_stored_keys(2, &choice).await;
+    let accepted = format!("{choice} --accept-superseded");
+    production.await_stored_keys(2, &accepted).await;
+    // The rehearsal does not supersede the cluster that is still running.
+    let drill =
+        format!("backup drill {} --record --share {}", Bucket::url(PREFIX), production.shares);
+    let drill = production.read_bucket(&drill).await;
+    assert!(drill.status.success(), "{}", output_text(&drill));
     production.cluster.kill(0);
 
     let node = production.empty_node("restored");
@@ -187,7 +193,10 @@ async fn a_rehearsal_changes_neither_the_objects_nor_the_restore_of_production()
     for expected in ["--cluster", &production_id, &rehearsal_id] {
         assert!(printed.contains(expected), "{printed}");
     }
-    let (_node, restored) = production.restore_and_start(node, &choice).await;
+    let refused = production.restore(&node, &choice).await;
+    let printed = output_text(&refused);
+    assert!(!refused.status.success() && printed.contains("was a rehearsal"), "{printed}");
+    let (_node, restored) = production.restore_and_start(node, &accepted).await;
     assert_decrypts(&restored, "orders", ciphertext).await;
     assert_decrypts(&restored, "later", later).await;
 }

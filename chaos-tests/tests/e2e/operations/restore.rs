@@ -2,11 +2,13 @@
 //! backup and its decryption key, secret shares that recover the KEK, an operator's signing key and
 //! a list of revoked keys.
 
+mod archived;
 mod chains;
 mod erasures;
 mod exposed_keys;
 mod memory;
 pub(crate) mod side_effects;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -4,7 +4,10 @@
 
 use std::path::Path;
 
+use model_types::ClusterId;
 use wire::{ClusterStatus, Time};
+
+use crate::commands::backup_source::is_in_future;
 
 /// How far a copy of the destination may be behind. The packaged timer copies every 15 minutes.
 const COPY_LAG_MAX_MS: u64 = 60 * 60 * 1000;
@@ -40,9 +43,15 @@ impl LiveBackup {
         }
     }
 
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        ClusterId::parse(&self.cluster_id)
+    }
+
     /// Whether `source` names the destination itself, instead of a copy.
     pub(super) fn is_destination(&self, source: &Path) -> bool {
-        let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let resolve = |path: &Path| {
+            backup_store::with_timeout(path, Path::canonicalize).unwrap_or_else(|_| path.to_owned())
+        };
         self.destination.as_ref().is_some_and(|own| resolve(source) == resolve(Path::new(own)))
     }
 
@@ -69,6 +78,10 @@ impl LiveBackup {
         );
         if is_destination || stored_at.0.saturating_sub(complete_at.0) > COPY_LAG_MAX_MS {
             Staleness::Stale(message)
+        } else if is_in_future(stored_at) {
+            Staleness::Stale(format!(
+                "{message}. The cluster's clock is ahead, so the age of this copy is unknown"
+            ))
         } else {
             Staleness::LaggingCopy(message)
         }
@@ -102,6 +115,10 @@ mod tests {
                 "{source} {index} {at}: {result:?}"
             );
         }
+        let next_year = Time(Time::now().0 + 365 * 86_400_000);
+        live.complete_at = Some(next_year);
+        assert!(matches!(live.compare(false, "new", 9, next_year), Staleness::Stale(_)));
+        assert!(matches!(live.compare(false, "new", 10, next_year), Staleness::Current));
         (live.complete_at, live.destination) = (None, None);
         assert!(matches!(live.compare(false, "old", 11, Time(0)), Staleness::Stale(_)));
     }

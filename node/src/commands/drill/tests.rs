@@ -94,7 +94,9 @@ fn released_backup() -> (LoadedBackup, KitPrivateKey) {
     let file = beside.join("whole.backup");
     let identity = beside.join("second.key");
     let state = cli::backup::StateSelection::default();
-    let (backup, _) = load(&cli::backup::Verify { file, identity, scratch: None, state }).unwrap();
+    let (backup, _) =
+        load(&cli::backup::Verify { file, identity, scratch: None, state }, Purpose::Verify)
+            .unwrap();
     (backup, kit)
 }
 

@@ -24,7 +24,8 @@ pub use destination::{Destination, Entry, Fill, open_file, with_timeout};
 pub use increment::{EncryptedIncrement, Increment, base_hash};
 pub use names::{BackupName, ChainName};
 pub use restore::{
-    BackupFailure, BackupReader, ChainSummary, LoadedBackup, Progress, Selection, decrypt,
+    BackupFailure, BackupReader, ChainSummary, LoadedBackup, MissingMaterial, Progress, Relatives,
+    Selection, decrypt, describe_origin,
 };
 pub use retention::Retention;
 

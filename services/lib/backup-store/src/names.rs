@@ -100,9 +100,12 @@ impl IncrementName {
         (parsed.after < parsed.index && parsed.to_string() == name).then_some(parsed)
     }
 
-    /// Returns the time in the name of an increment, even if a copy has added to that name.
-    pub(crate) fn time_in(name: &str) -> Option<Time> {
-        parse_time(name.strip_suffix(INCREMENT_EXTENSION)?.split('-').nth(2)?)
+    /// Finds the name of an increment in `name`, to which a copy may have added text.
+    pub(crate) fn within(name: &str) -> Option<Self> {
+        const STEM_LENGTH: usize = 88;
+        let name = name.strip_suffix(INCREMENT_EXTENSION)?;
+        let stems = (0..name.len()).filter_map(|start| name.get(start..start + STEM_LENGTH));
+        stems.map(|stem| format!("{stem}{INCREMENT_EXTENSION}")).find_map(|name| Self::parse(&name))
     }
 
     /// Returns a text that sorts just before the names of all increments beyond `index`.
@@ -183,6 +186,9 @@ mod tests {
                     020202020202.increment";
         assert_eq!(increment.to_string(), name);
         assert_eq!(IncrementName::parse(name), Some(increment));
+        for copy in [name.replace(".incr", " (1).incr"), format!("Copy of {name}")] {
+            assert_eq!(IncrementName::within(&copy), Some(increment), "{copy}");
+        }
         assert_eq!(IncrementName::parse(&name.replace("42", "50")), None);
         assert!(*IncrementName::bound_after(49) < *name && *name < *IncrementName::bound_after(50));
     }

@@ -2,8 +2,11 @@
 
 mod catalog;
 mod chain_reader;
+mod clusters;
+mod material;
 mod parallel;
 mod plan;
+mod problem;
 
 use std::fmt::Display;
 use std::fs::File;
@@ -14,6 +17,10 @@ use model::{Cluster, view};
 use model_types::{ClusterId, Time};
 use raft_store::backup::{BackupRecords, BackupSummary};
 
+use self::catalog::Catalog;
+pub use self::clusters::{Relatives, describe_origin};
+pub use self::material::MissingMaterial;
+use crate::destination::Destination;
 use crate::names::format_time;
 
 /// Which state to read.
@@ -23,6 +30,8 @@ pub struct Selection {
     pub until: Option<Time>,
     /// Required if the destination has backups of several clusters.
     pub cluster: Option<ClusterId>,
+    /// The cluster to choose among several, unless `cluster` is set.
+    pub live_cluster: Option<ClusterId>,
     /// Use the most recent state that verifies, even if later files are missing or damaged.
     pub accepts_incomplete: bool,
 }
@@ -66,12 +75,15 @@ pub struct ChainSummary {
     pub increments: usize,
     /// The gaps and damaged files that [`Selection::accepts_incomplete`] tolerated.
     pub problems: Vec<String>,
-    /// Files that look like backups but could not be identified, each with the reason.
+    /// Files that look like backups, but are unreadable and not needed, each with the reason.
     pub ignored: Vec<String>,
+    /// Whether the first change that [`Selection::until`] leaves out is known to be after that time.
+    pub is_complete_at_until: bool,
+    has_other_clusters: bool,
 }
 
 /// Why a backup could not be read or rehearsed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum BackupFailure {
     /// The backup would fail on any machine.
     #[error("{0}")]
@@ -89,6 +101,12 @@ impl BackupFailure {
     /// Blames the machine or an argument for a failure with `file`.
     pub fn inconclusive(file: &dyn Display, cause: &dyn Display) -> Self {
         Self::Inconclusive(format!("{file}: {cause}"))
+    }
+
+    fn append(mut self, more: &str) -> Self {
+        let (Self::Damaged(text) | Self::Inconclusive(text)) = &mut self;
+        text.push_str(more);
+        self
     }
 
     fn of_read(file: &dyn Display, error: &io::Error) -> Self {
@@ -118,6 +136,35 @@ pub fn decrypt(
 }
 
 impl BackupReader<'_> {
+    /// Reads the most recent state of one cluster from a folder or a bucket.
+    pub fn read_destination(&self, source: &Destination) -> Result<LoadedBackup, BackupFailure> {
+        let catalog = Catalog::read(source, self.identities, &|_| true)?;
+        if catalog.chains.is_empty() {
+            let unreadable = catalog.unidentified.iter().map(|problem| problem.failure.to_string());
+            let reasons = abridge(unreadable.chain(catalog.ignored).collect());
+            let cause = "it has no backup: name the folder or prefix that directly holds `strongroom-*.age`";
+            let lines = [vec![cause.to_owned()], reasons].concat();
+            return Err(BackupFailure::inconclusive(source, &lines.join("\n  ")));
+        }
+        let mut others = catalog.clusters();
+        let cluster = catalog.choose(self.selection).map_err(|error| {
+            let list = self.describe_clusters(source, &catalog, others.clone());
+            BackupFailure::inconclusive(source, &error).append(&list)
+        })?;
+        others.retain(|other| Some(*other) != cluster);
+        match self.read_chains(source, catalog.of_cluster(source, cluster)) {
+            Ok(mut backup) => {
+                backup.chain.get_or_insert_default().has_other_clusters = !others.is_empty();
+                Ok(backup)
+            }
+            // The time may be that of a predecessor.
+            Err(failure) if self.selection.until.is_some() && !others.is_empty() => Err(failure
+                .append(". It also has backups of these clusters, which --cluster can choose:")
+                .append(&self.describe_clusters(source, &catalog, others))),
+            Err(failure) => Err(failure),
+        }
+    }
+
     /// Reads one full backup without its increments. `name` is for error messages.
     pub fn read_file(
         &self,
@@ -153,6 +200,17 @@ impl BackupReader<'_> {
     fn is_too_recent(&self, backup: &LoadedBackup) -> bool {
         self.selection.until.is_some_and(|until| backup.complete_at > until)
     }
+}
+
+/// Shortens a list of files for a message.
+fn abridge(mut lines: Vec<String>) -> Vec<String> {
+    const LINES_MAX: usize = 20;
+    if lines.len() > LINES_MAX {
+        let more = lines.len() - LINES_MAX;
+        lines.truncate(LINES_MAX);
+        lines.push(format!("{more} more files"));
+    }
+    lines
 }
 
 impl LoadedBackup {

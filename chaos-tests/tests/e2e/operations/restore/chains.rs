@@ -16,7 +16,7 @@ use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::callers::{TestCaller, statement, text};
 
 /// Starts a node that backs up to the folder `backup`.
-async fn start(settings: &str) -> DevCluster {
+pub(super) async fn start(settings: &str) -> DevCluster {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let folder = cluster.folder().join("backup");
     fs::create_dir(&folder).unwrap();
@@ -31,21 +31,23 @@ async fn start(settings: &str) -> DevCluster {
 }
 
 /// Waits until every change is stored, and returns the time up to which the backup is complete.
-async fn await_stored(cluster: &DevCluster) -> wire::Time {
+pub(super) async fn await_stored(cluster: &DevCluster) -> wire::Time {
     let status = async || cluster.status().await.backups?.continuous;
-    eventually("the backup", async || status().await.is_some_and(|status| status.lag_seconds == 0))
-        .await;
+    eventually("the backup", async || {
+        status().await.is_some_and(|status| status.lag_seconds == 0 && status.complete_at.is_some())
+    })
+    .await;
     status().await.unwrap().complete_at.unwrap()
 }
 
-fn verify(cluster: &DevCluster, options: &str) -> Value {
+pub(super) fn verify(cluster: &DevCluster, options: &str) -> Value {
     let output =
         run_cli(cluster, &format!("-o json backup verify --identity identity {options}"), 0);
     serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap()
 }
 
 /// Returns the names of the full backups and of the subfolders with increments.
-fn names(folder: &Path) -> BTreeSet<String> {
+pub(super) fn names(folder: &Path) -> BTreeSet<String> {
     let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
     names
         .map(|name| name.into_string().unwrap())

@@ -109,8 +109,6 @@ fn drill(
     let options = &connection.options;
     let mut command = Command::new(std::env::current_exe().map_err(CliError::local)?);
     command.args(["backup", "drill"]).arg(source).arg("--record");
-    // After a restore, the destination also has the lost cluster's backups.
-    command.args(["--cluster", &connection.status.cluster_id]);
     command.args(["--timeout", &options.timeout.to_string()]);
     command.arg("--identity").arg(folder.secret("backup.key"));
     command.arg("--share").args(folder::list(&folder.secret("kit"))?);

@@ -1,249 +1,337 @@
 //! Finds the chains in a destination, and selects those of one cluster.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
-use std::io;
+use std::io::{self, ErrorKind};
 
 use crypto::backup::{DecryptingReader, Identities, OpenError, cluster_label};
-use model_types::{ClusterId, Time};
+use model_types::ClusterId;
 
 use super::plan::Chain;
-use super::{BackupFailure, parallel};
+use super::problem::Problem;
+use super::{BackupFailure, Selection, parallel};
 use crate::destination::{Destination, Entry};
-use crate::names::{
-    BACKUP_EXTENSION, BackupName, ChainName, INCREMENT_EXTENSION, IncrementName, format_time,
-};
+use crate::names::{BACKUP_EXTENSION, BackupName, ChainName, INCREMENT_EXTENSION, IncrementName};
 
-/// The chains of one cluster.
+/// How many `.age` files with other names than those of scheduled backups are opened.
+const DOWNLOADS_MAX: usize = 10_000;
+/// How many unknown subfolders are searched for misplaced increments.
+const UNKNOWN_FOLDERS_MAX: usize = 1_000;
+/// How many of the last increments in such a subfolder are considered.
+const MISPLACED_MAX: usize = 10_000;
+/// How many chains with doubtful times are searched for another history.
+const LATEST_CHAINS_MAX: usize = 16;
+const RENAMED: &str = "it was renamed or forged: no node gives an increment such a name";
+const MISPLACED: &str = "this increment has later changes, but is misplaced: it must be in a folder \
+                         that is named like its full backup, with `-` and the cluster's id in place of `.age`";
+
+/// The chains of a destination, or of one cluster in it.
+#[derive(Clone, Default)]
 pub(super) struct Catalog {
     pub(super) chains: Vec<Chain>,
     /// See [`super::ChainSummary::ignored`].
     pub(super) ignored: Vec<String>,
-    /// One line about each other cluster that has backups in the destination.
-    pub(super) other_clusters: String,
-    /// The increments that are not in the folder of a chain, each with the time of its last change.
-    pub(super) misplaced: Vec<(Time, String)>,
+    /// The files that may hold any state, but cannot be read.
+    pub(super) unidentified: Vec<Problem>,
+    /// What may hide increments of a chain.
+    pub(super) doubts: Vec<(ChainName, Problem)>,
+    pub(super) strays: Vec<Stray>,
+    /// The entries of the top level that are neither backups nor increments.
+    unknown: Vec<Entry>,
 }
 
-/// Why no cluster can be selected. Each variant has the list of the clusters that were found.
+/// An increment that a copy has renamed, or has put outside the folder of its chain.
+#[derive(Clone)]
+pub(super) struct Stray {
+    pub(super) name: IncrementName,
+    pub(super) path: String,
+    pub(super) cause: &'static str,
+}
+
+/// Why no cluster can be selected. The list of the clusters follows each message.
 #[derive(Debug, thiserror::Error)]
-enum ClusterChoiceError {
-    #[error("it has no backup of the cluster {0}, only of these:{1}")]
-    Missing(ClusterId, String),
+pub(super) enum ClusterChoiceError {
+    #[error("it has no backup of the cluster {0}, only of these:")]
+    Missing(ClusterId),
     #[error(
-        "it has backups of several clusters, because every restore or rehearsal creates a new one. \
-         With --cluster, choose the cluster that served production last, or at the time of --until:{0}"
+        "it has backups of several clusters, because every restore, recovery or rehearsal creates a \
+         new one. Choose one with --cluster. A cluster lacks the keys that were created in its \
+         successors, so choose the last successor that was not a rehearsal:"
     )]
-    Ambiguous(String),
+    Ambiguous,
 }
 
 impl Catalog {
-    /// Lists the top level of a destination. The increments are not listed yet.
+    /// Lists the entries of the top level that `is_relevant` accepts. The increments are not
+    /// listed yet.
     pub(super) fn read(
         destination: &Destination,
         identities: &Identities,
-        cluster: Option<ClusterId>,
+        is_relevant: &dyn Fn(&Entry) -> bool,
     ) -> Result<Self, BackupFailure> {
-        let unusable =
-            |cause: &dyn std::fmt::Display| BackupFailure::inconclusive(destination, cause);
-        let entries = destination.list("", None).map_err(|error| unusable(&error))?;
-        let backups = entries.iter().filter(|entry| entry.path.ends_with(BACKUP_EXTENSION));
-        let mut backups: BTreeMap<_, _> = backups.map(|entry| (entry.name(), entry)).collect();
-        let mut chains = Vec::new();
-        for folder in entries.iter().filter_map(|entry| ChainName::parse(entry.name())) {
-            chains.push(Chain {
+        let entries = destination.list("", None);
+        let entries = entries.map_err(|error| BackupFailure::inconclusive(destination, &error))?;
+        let mut catalog = Self::default();
+        let mut backups = BTreeMap::new();
+        let mut folders = Vec::new();
+        for entry in entries.into_iter().filter(is_relevant) {
+            if entry.path.ends_with(BACKUP_EXTENSION) {
+                backups.insert(entry.path.clone(), entry);
+            } else if entry.path.ends_with(INCREMENT_EXTENSION) {
+                catalog.strays.extend(Stray::misplaced(entry));
+            } else if let Some(folder) = ChainName::parse(entry.name()) {
+                folders.push(folder);
+            } else if !entry.path.starts_with("audit-") && entry.listed_bytes == 0 {
+                catalog.unknown.push(entry);
+            }
+        }
+        for folder in folders {
+            catalog.chains.push(Chain {
                 cluster: Some(folder.cluster),
                 name: Some(folder.base),
                 base_index: folder.base.index,
-                base: backups.remove(folder.base.to_string().as_str()).cloned(),
+                base: backups.remove(&folder.base.to_string()),
                 folder: Some(folder),
                 ..Chain::default()
             });
         }
-        let others: Vec<_> = backups.into_values().collect();
-        let mut ignored = Vec::new();
-        for chain in parallel::map(&others, |file| identify(destination, identities, file)) {
-            match chain? {
-                Ok(chain) => chains.push(chain),
-                Err(reason) => ignored.push(reason.to_string()),
+        catalog.identify_all(destination, identities, backups.into_values().collect());
+        Ok(catalog)
+    }
+
+    /// Adds the full backups that have no increments.
+    fn identify_all(&mut self, source: &Destination, identities: &Identities, files: Vec<Entry>) {
+        const ADVICE: &str = "It may hold a newer state. Only if it does not";
+        let (mut files, downloads): (Vec<_>, Vec<_>) =
+            files.into_iter().partition(|file| BackupName::parse(file.name()).is_some());
+        if downloads.len() > DOWNLOADS_MAX {
+            let cause = format!("only {DOWNLOADS_MAX} `.age` files with other names are read");
+            let problem = Problem::from(BackupFailure::inconclusive(source, &cause));
+            self.unidentified.push(problem.or_advise("If the others are not backups"));
+        }
+        files.extend(downloads.into_iter().take(DOWNLOADS_MAX));
+        let headers = parallel::try_map(&files, |file| read_header(source, identities, file));
+        for (file, header) in files.into_iter().zip(headers) {
+            let path = source.locate(&file.path);
+            let name = BackupName::parse(file.name());
+            let chain = Chain { name, base: Some(file), ..Chain::default() };
+            let (cluster, problem) = match header {
+                Ok(Header::Read(cluster, base_index)) => {
+                    self.chains.push(Chain { cluster: Some(cluster), base_index, ..chain });
+                    continue;
+                }
+                Ok(Header::Closed(_, problem)) if name.is_none() => {
+                    self.ignored.push(problem.failure.to_string());
+                    continue;
+                }
+                Ok(Header::Closed(label, problem)) => (label, problem),
+                Err(error) => (None, Problem::of_read(&path, &error)),
+            };
+            match name {
+                // A scheduled backup stays a candidate, so that it is never skipped silently.
+                Some(name) => {
+                    let problem = Some(problem);
+                    self.chains.push(Chain { cluster, base_index: name.index, problem, ..chain });
+                }
+                None if problem.is_damage() => self.ignored.push(problem.failure.to_string()),
+                None => self.unidentified.push(problem.or_advise(ADVICE)),
             }
         }
-        if chains.is_empty() {
-            let reasons: Vec<_> = ignored.iter().map(|reason| format!("\n  {reason}")).collect();
-            let cause = "it has no backup: name the folder or prefix that directly holds `strongroom-*.age`";
-            return Err(unusable(&format_args!("{cause}{}", reasons.concat())));
+    }
+
+    pub(super) fn clusters(&self) -> BTreeSet<ClusterId> {
+        self.chains.iter().filter_map(|chain| chain.cluster).collect()
+    }
+
+    /// Returns the cluster to read, or `None` if no file names one.
+    pub(super) fn choose(
+        &self,
+        selection: Selection,
+    ) -> Result<Option<ClusterId>, ClusterChoiceError> {
+        let clusters = self.clusters();
+        let live = selection.live_cluster.filter(|id| clusters.contains(id));
+        match selection.cluster.or(live) {
+            Some(id) if clusters.contains(&id) || clusters.is_empty() => Ok(Some(id)),
+            Some(id) => Err(ClusterChoiceError::Missing(id)),
+            None if clusters.len() <= 1 => Ok(clusters.first().copied()),
+            None => Err(ClusterChoiceError::Ambiguous),
         }
-        let others = chains.iter().filter_map(|chain| chain.cluster);
-        let others = others.filter(|other| cluster.is_some_and(|id| id != *other)).collect();
-        let other_clusters = describe_clusters(&chains, &others);
-        let chains =
-            select_cluster(chains, cluster, &mut ignored).map_err(|cause| unusable(&cause))?;
-        let misplaced = misplaced_increments(destination, &entries, &chains);
-        Ok(Self { chains, ignored, other_clusters, misplaced })
+    }
+
+    /// Keeps the chains of one cluster, because log indexes of two clusters cannot be compared. An
+    /// unreadable backup of its lineage may be one of them.
+    pub(super) fn of_cluster(&self, destination: &Destination, cluster: Option<ClusterId>) -> Self {
+        let own = self.chains.iter().filter(|chain| chain.cluster == cluster);
+        let lineage = own.filter_map(|chain| chain.name).map(|name| name.lineage).next();
+        let mut catalog = self.clone();
+        catalog.chains.retain(|chain| {
+            let is_related = chain.name.zip(lineage).is_none_or(|(name, own)| name.lineage == own);
+            chain.cluster == cluster || (chain.cluster.is_none() && is_related)
+        });
+        catalog.search_unknown_folders(destination, cluster);
+        catalog
+    }
+
+    /// Finds the increments in a renamed folder, or in a nested copy of the destination.
+    fn search_unknown_folders(&mut self, destination: &Destination, cluster: Option<ClusterId>) {
+        let mut folders = std::mem::take(&mut self.unknown);
+        folders.sort_by_key(|entry| !entry.path.contains("strongroom-"));
+        if folders.len() > UNKNOWN_FOLDERS_MAX {
+            let count = folders.len() - UNKNOWN_FOLDERS_MAX;
+            self.ignored.push(format!("{count} other entries, without a search for increments"));
+            folders.truncate(UNKNOWN_FOLDERS_MAX);
+        }
+        let found = parallel::try_map(&folders, |folder| {
+            let mut entries = destination.list(&folder.path, None)?;
+            let own = entries.iter().filter_map(|entry| {
+                let chain = ChainName::parse(entry.name())?;
+                (Some(chain.cluster) == cluster).then_some((chain.base.index, entry.path.clone()))
+            });
+            if let Some((_, newest)) = own.max() {
+                entries.extend(destination.list(&newest, None)?);
+            }
+            let strays = entries.into_iter().rev().filter_map(Stray::misplaced);
+            Ok(strays.take(MISPLACED_MAX).collect::<Vec<_>>())
+        });
+        // These are files, broken links and folders such as `lost+found`.
+        let usual = [ErrorKind::NotADirectory, ErrorKind::NotFound, ErrorKind::PermissionDenied];
+        for (folder, strays) in folders.iter().zip(found) {
+            match strays {
+                Ok(strays) => self.strays.extend(strays),
+                Err(error) if usual.contains(&error.kind()) => {}
+                Err(error) => self.ignored.push(format!("{}: {error}", folder.path)),
+            }
+        }
     }
 
     /// Lists the increments of each chain that may go beyond the log index `floor`. A bucket can
     /// hold millions of older increments, so this costs one short request for each other chain.
-    /// Returns the paths of the increments whose names are invalid.
-    pub(super) fn list_increments(
-        &mut self,
-        destination: &Destination,
-        floor: u64,
-    ) -> io::Result<Vec<String>> {
+    pub(super) fn list_increments(&mut self, destination: &Destination, floor: u64) {
         let bound = IncrementName::bound_after(floor);
-        let listings = parallel::map(&self.chains, |chain| {
-            let is_unknown = chain.listed_beyond.is_none_or(|listed| listed > floor);
-            let Some(folder) = chain.folder.filter(|_| is_unknown) else { return Ok(Vec::new()) };
-            let folder = folder.to_string();
-            if chain.base_index < floor && destination.list(&folder, Some(&bound))?.is_empty() {
+        let is_unknown = |chain: &Chain| chain.listed_beyond.is_none_or(|listed| listed > floor);
+        let mut chains = std::mem::take(&mut self.chains);
+        let mut pending: Vec<_> = chains
+            .iter_mut()
+            .filter(|chain| is_unknown(chain))
+            .filter_map(|chain| Some((chain.folder?, chain)))
+            .collect();
+        let listings = parallel::try_map(&pending, |(folder, _)| {
+            let path = folder.to_string();
+            if folder.base.index < floor && destination.list(&path, Some(&bound))?.is_empty() {
                 return Ok(Vec::new());
             }
-            destination.list(&folder, None)
+            destination.list(&path, None)
         });
-        let mut misnamed = Vec::new();
-        for (chain, files) in self.chains.iter_mut().zip(listings) {
-            let files = match files {
+        for ((folder, chain), files) in pending.iter_mut().zip(listings) {
+            let is_skipped = files.as_ref().is_ok_and(Vec::is_empty);
+            chain.listed_beyond = Some(if is_skipped { floor } else { 0 });
+            let path = destination.locate(&folder.to_string());
+            match files {
+                Ok(files) => chain.increments = self.sort_files(destination, *folder, files),
                 // Retention has just deleted this old chain.
-                Err(error)
-                    if error.kind() == io::ErrorKind::NotFound && chain.base_index < floor =>
-                {
-                    Vec::new()
+                Err(error) if error.kind() == ErrorKind::NotFound && chain.base_index < floor => {}
+                Err(error) if error.kind() == ErrorKind::NotADirectory => {
+                    self.doubts.push((*folder, Problem::damaged(&path, &error)));
                 }
-                files => files?,
-            };
-            let listed = if files.is_empty() { floor } else { 0 };
-            chain.listed_beyond = Some(listed.min(chain.listed_beyond.unwrap_or(listed)));
-            for file in files {
-                match IncrementName::parse(file.name()) {
-                    Some(name) => drop(chain.increments.insert(name, file)),
-                    None if file.path.ends_with(INCREMENT_EXTENSION) => misnamed.push(file.path),
-                    // Copying a chain's folder to where it exists puts the copy inside it.
-                    None if ChainName::parse(file.name()).is_some() => {
-                        let nested = destination.list(&file.path, None)?;
-                        self.misplaced.extend(nested.iter().filter_map(time_and_path));
-                    }
-                    None => self.ignored.push(format!("{}: it is not an increment", file.path)),
-                }
+                Err(error) => self.doubts.push((*folder, Problem::of_read(&path, &error))),
             }
         }
-        Ok(misnamed)
+        self.chains = chains;
     }
 
-    /// Returns the increments of the chain that was started last. Those that
-    /// [`Self::list_increments`] has skipped are listed now.
-    pub(super) fn latest_increments(&self, destination: &Destination) -> io::Result<Vec<Entry>> {
-        let Some(chain) = self.chains.iter().max_by_key(|chain| chain.folder) else {
-            return Ok(Vec::new());
-        };
-        match chain.folder.filter(|_| chain.increments.is_empty()) {
-            Some(folder) => destination.list(&folder.to_string(), None),
-            None => Ok(chain.increments.values().cloned().collect()),
+    /// Returns the increments among the files in a chain's folder, and notes the other files.
+    fn sort_files(
+        &mut self,
+        destination: &Destination,
+        folder: ChainName,
+        files: Vec<Entry>,
+    ) -> BTreeMap<IncrementName, Entry> {
+        let mut increments = BTreeMap::new();
+        let mut others = Vec::new();
+        for file in files {
+            match IncrementName::parse(file.name()) {
+                Some(name) => drop(increments.insert(name, file)),
+                None => others.push(file),
+            }
         }
+        for file in others {
+            let path = file.path.clone();
+            match IncrementName::within(file.name()) {
+                Some(name) if increments.contains_key(&name) => {
+                    self.ignored.push(format!("{path}: it is a duplicate"));
+                }
+                Some(name) => self.strays.push(Stray { name, path, cause: RENAMED }),
+                None if path.ends_with(INCREMENT_EXTENSION) => {
+                    self.doubts
+                        .push((folder, Problem::damaged(&destination.locate(&path), &RENAMED)));
+                }
+                // Copying a chain's folder to where it exists puts the copy inside it.
+                None if file.name() == folder.to_string() => match destination.list(&path, None) {
+                    Ok(nested) => {
+                        self.strays.extend(nested.into_iter().filter_map(Stray::misplaced));
+                    }
+                    Err(error) => self.doubts.push((folder, Problem::of_read(&path, &error))),
+                },
+                None => self.ignored.push(format!("{path}: it is not an increment")),
+            }
+        }
+        increments
+    }
+
+    /// Returns the increments of the chain that was started last. A name that is later than its
+    /// chain's increments may come from a wrong clock, so the chain before it counts too.
+    pub(super) fn latest_increments(
+        &self,
+        destination: &Destination,
+    ) -> io::Result<Vec<(IncrementName, Entry)>> {
+        let folders = self.chains.iter().filter_map(|chain| Some((chain.folder?, chain)));
+        let mut folders: Vec<_> = folders.collect();
+        folders.sort_by_key(|(folder, _)| Reverse(*folder));
+        let mut latest = Vec::new();
+        for (folder, chain) in folders.into_iter().take(LATEST_CHAINS_MAX) {
+            let files = match chain.listed_beyond {
+                Some(0) => chain.increments.values().cloned().collect(),
+                _ => match destination.list(&folder.to_string(), None) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+                    files => files?,
+                },
+            };
+            let named = |file: Entry| Some((IncrementName::parse(file.name())?, file));
+            latest.extend(files.into_iter().filter_map(named));
+            if latest.last().is_some_and(|(name, _)| name.at >= folder.base.at) {
+                break;
+            }
+        }
+        Ok(latest)
     }
 }
 
-/// Finds the increments that a copy has put into the top level, a renamed folder or a nested copy
-/// of the destination.
-fn misplaced_increments(
-    destination: &Destination,
-    top_level: &[Entry],
-    chains: &[Chain],
-) -> Vec<(Time, String)> {
-    // Listing fails if the entry is a file.
-    let list = |entry: &Entry| destination.list(&entry.path, None).unwrap_or_default();
-    let is_unknown = |entry: &&Entry| {
-        !entry.name().starts_with("audit-")
-            && ![BACKUP_EXTENSION, INCREMENT_EXTENSION].iter().any(|end| entry.path.ends_with(end))
-            && ChainName::parse(entry.name()).is_none()
-    };
-    let cluster = chains.iter().find_map(|chain| chain.cluster);
-    let is_own_chain = |entry: &&Entry| {
-        ChainName::parse(entry.name()).is_some_and(|chain| Some(chain.cluster) == cluster)
-    };
-    let nested: Vec<_> = top_level.iter().filter(is_unknown).flat_map(list).collect();
-    let newest = nested.iter().filter(is_own_chain).max_by_key(|entry| entry.name());
-    let deeper = newest.map(list).unwrap_or_default();
-    top_level.iter().chain(&nested).chain(&deeper).filter_map(time_and_path).collect()
+impl Stray {
+    fn misplaced(file: Entry) -> Option<Self> {
+        Some(Self { name: IncrementName::within(file.name())?, path: file.path, cause: MISPLACED })
+    }
 }
 
-fn time_and_path(increment: &Entry) -> Option<(Time, String)> {
-    Some((IncrementName::time_in(increment.name())?, increment.path.clone()))
+/// What the start of a full backup says.
+enum Header {
+    /// Its cluster and its last log index.
+    Read(ClusterId, u64),
+    /// It is damaged or for other recipients. Its unencrypted label may still name its cluster.
+    Closed(Option<ClusterId>, Problem),
 }
 
-/// Describes a full backup that has no increments. The inner error says why the file is ignored.
-fn identify(
-    destination: &Destination,
-    identities: &Identities,
-    file: &Entry,
-) -> Result<Result<Chain, BackupFailure>, BackupFailure> {
-    let path = destination.locate(&file.path);
-    let unreadable = |error: io::Error| BackupFailure::inconclusive(&path, &error);
-    let open = || destination.open(file).map_err(unreadable);
-    let name = BackupName::parse(file.name());
-    let chain = |cluster, base_index| Chain {
-        cluster,
-        name,
-        base_index,
-        base: Some(file.clone()),
-        ..Chain::default()
-    };
-    let reason = match DecryptingReader::start(identities, open()?) {
+fn read_header(source: &Destination, identities: &Identities, file: &Entry) -> io::Result<Header> {
+    let path = source.locate(&file.path);
+    let problem = match DecryptingReader::start(identities, source.open(file)?) {
         Ok(mut reader) => match raft_store::backup::identify(&mut reader) {
-            Ok((cluster, index)) => return Ok(Ok(chain(Some(cluster), index))),
-            Err(error) => match BackupFailure::of_read(&path, &error) {
-                damage @ BackupFailure::Damaged(_) => damage,
-                failure @ BackupFailure::Inconclusive(_) => return Err(failure),
+            Ok((cluster, index)) => return Ok(Header::Read(cluster, index)),
+            Err(error) => match Problem::of_read(&path, &error) {
+                problem if problem.is_damage() => problem,
+                _ => return Err(error),
             },
         },
-        Err(OpenError::Io(error)) => return Err(unreadable(error)),
-        Err(error) => BackupFailure::of_open(&path, &error),
+        Err(OpenError::Io(error)) => return Err(error),
+        Err(error) => Problem::of_open(&path, &error),
     };
-    // An unreadable scheduled backup stays a candidate, so that it is never skipped silently.
-    let label = cluster_label(&mut open()?).map_err(unreadable)?;
-    Ok(name.map(|name| chain(label, name.index)).ok_or(reason))
-}
-
-/// Keeps the chains of one cluster, because log indexes of two clusters cannot be compared.
-fn select_cluster(
-    mut chains: Vec<Chain>,
-    wanted: Option<ClusterId>,
-    ignored: &mut Vec<String>,
-) -> Result<Vec<Chain>, ClusterChoiceError> {
-    let clusters: BTreeSet<_> = chains.iter().filter_map(|chain| chain.cluster).collect();
-    let selected = match wanted {
-        Some(id) if clusters.contains(&id) || clusters.is_empty() => Some(id),
-        None if clusters.len() <= 1 => clusters.first().copied(),
-        Some(id) => {
-            return Err(ClusterChoiceError::Missing(id, describe_clusters(&chains, &clusters)));
-        }
-        None => return Err(ClusterChoiceError::Ambiguous(describe_clusters(&chains, &clusters))),
-    };
-    let own = chains.iter().filter(|chain| chain.cluster == selected);
-    let newest = own.filter_map(|chain| chain.name).max();
-    let is_newer = |chain: &Chain| match chain.name.zip(newest) {
-        Some((name, newest)) => name.lineage == newest.lineage && name.at >= newest.at,
-        None => chain.name.is_some(),
-    };
-    let newer = chains.iter().filter(|chain| chain.cluster != selected && is_newer(chain));
-    let newer: BTreeSet<_> = newer.filter_map(|chain| chain.cluster).collect();
-    ignored
-        .extend(newer.iter().map(|cluster| format!("the newer backups of the cluster {cluster}")));
-    // An unreadable backup may be this cluster's, but matters only if none of them is newer.
-    chains
-        .retain(|chain| chain.cluster == selected || (chain.cluster.is_none() && is_newer(chain)));
-    Ok(chains)
-}
-
-fn describe_clusters(chains: &[Chain], clusters: &BTreeSet<ClusterId>) -> String {
-    let mut text = String::new();
-    for cluster in clusters {
-        let own = chains.iter().filter(|chain| chain.cluster == Some(*cluster));
-        let count = own.clone().filter(|chain| chain.base.is_some()).count();
-        let times: BTreeSet<Time> = own.filter_map(|chain| Some(chain.name?.at)).collect();
-        let _ = write!(text, "\n  {cluster}  full backups: {count}");
-        if let Some((first, last)) = times.first().zip(times.last()) {
-            let _ = write!(text, ", from {} to {}", format_time(*first), format_time(*last));
-        }
-    }
-    text
+    Ok(Header::Closed(cluster_label(&mut source.open(file)?)?, problem))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::{ClusterId, Time};
 
+use super::problem::Problem;
 use crate::chain::Linked;
 use crate::destination::Entry;
 use crate::names::{BackupName, ChainName, IncrementName};
@@ -18,6 +19,8 @@ pub(super) struct Chain {
     pub(super) base_index: u64,
     /// The full backup, or `None` if it is missing.
     pub(super) base: Option<Entry>,
+    /// Why the start of the full backup could not be read.
+    pub(super) problem: Option<Problem>,
     pub(super) folder: Option<ChainName>,
     pub(super) increments: BTreeMap<IncrementName, Entry>,
     /// `increments` is complete if the chain goes beyond this log index.
@@ -38,6 +41,16 @@ pub(super) struct Planner {
     pub(super) until: Time,
     /// The paths of the files that were read and cannot be used.
     pub(super) rejected: BTreeSet<String>,
+    /// The log index and the time of each full backup that turned out to be after `until`.
+    pub(super) too_recent: BTreeMap<u64, Time>,
+}
+
+impl Chain {
+    /// Whether the name claims a later time. Nodes up to 0.5.0 took it from their own clocks, so
+    /// it is only a hint.
+    pub(super) fn is_named_after(&self, time: Time) -> bool {
+        self.name.is_some_and(|name| name.at > time)
+    }
 }
 
 impl Plan<'_> {
@@ -66,6 +79,24 @@ impl Planner {
         plans.max_by_key(|plan| (plan.index(), plan.chain.base_index))
     }
 
+    /// Removes and returns the chains that may begin before `until`, although their names in
+    /// `postponed` say otherwise. Those are the chains that begin at or before the log index
+    /// `reached`, and the next one unless an earlier log index is known to be too recent.
+    pub(super) fn take_misdated(
+        &self,
+        chains: &[Chain],
+        postponed: &mut Vec<Chain>,
+        reached: u64,
+    ) -> Vec<Chain> {
+        let names = chains.iter().flat_map(|chain| chain.increments.keys());
+        let later = names.filter(|name| name.at > self.until).map(|name| name.index);
+        let later = later.chain(self.too_recent.keys().copied()).filter(|index| *index > reached);
+        let undecided = reached.saturating_add(1)..later.min().unwrap_or(u64::MAX);
+        let next = postponed.iter().map(|chain| chain.base_index);
+        let last = next.filter(|index| undecided.contains(index)).min().unwrap_or(reached);
+        postponed.extract_if(.., |chain| chain.base_index <= last).collect()
+    }
+
     /// Describes the missing files that keep a restore from going beyond the log index `reached`.
     pub(super) fn gaps(&self, chains: &[Chain], reached: u64) -> Vec<String> {
         let mut gaps = Vec::new();
@@ -76,7 +107,8 @@ impl Planner {
             let (connected, cut_off): (Vec<_>, Vec<_>) =
                 names.partition(|name| linked.contains(name.index, name.hash));
             // A missing file may be from before `until`, unless a connected one is already later.
-            let ends_in_time = connected.iter().all(|name| name.at <= self.until);
+            let begins_later = chain.base_index > reached && chain.is_named_after(self.until);
+            let ends_in_time = !begins_later && connected.iter().all(|name| name.at <= self.until);
             let is_wanted = |name: &IncrementName| {
                 name.index > reached && (ends_in_time || name.at <= self.until)
             };
@@ -131,7 +163,7 @@ mod tests {
     /// Returns the indexes of the chosen files, and the number of gaps.
     fn choose(chains: &[Chain], until: u64, rejected: &[&str]) -> (Vec<u64>, usize) {
         let rejected = rejected.iter().map(ToString::to_string).collect();
-        let planner = Planner { until: Time(until), rejected };
+        let planner = Planner { until: Time(until), rejected, too_recent: BTreeMap::new() };
         let plan = planner.plan(chains).unwrap();
         let increments = plan.increments.iter().map(|name| name.index);
         let indexes = [plan.chain.base_index].into_iter().chain(increments).collect();
@@ -158,5 +190,21 @@ mod tests {
         let orphans = || Chain { base: None, ..chain(5, &[(5, 8)]) };
         assert_eq!(choose(&[chain(1, &[]), orphans()], 99, &[]), (vec![1], 1));
         assert_eq!(choose(&[orphans(), chain(9, &[])], 99, &[]), (vec![9], 0), "it has expired");
+    }
+
+    #[test]
+    fn a_chain_with_a_late_name_is_tried_unless_an_earlier_index_is_too_recent() {
+        let take = |known: Chain, too_recent: &[(u64, Time)], reached| {
+            let too_recent = too_recent.iter().copied().collect();
+            let planner = Planner { until: Time(6), rejected: BTreeSet::new(), too_recent };
+            let mut postponed = vec![chain(20, &[]), chain(2, &[]), chain(10, &[])];
+            let taken = planner.take_misdated(&[known], &mut postponed, reached);
+            taken.iter().map(|chain| chain.base_index).collect::<Vec<_>>()
+        };
+        assert_eq!(take(chain(1, &[(1, 5)]), &[], 5), [2, 10]);
+        assert_eq!(take(chain(1, &[(1, 5), (5, 10)]), &[], 5), [2]);
+        assert_eq!(take(chain(1, &[(1, 5), (5, 11)]), &[], 5), [2, 10]);
+        assert_eq!(take(chain(1, &[(1, 5)]), &[(8, Time(8))], 5), [2]);
+        assert_eq!(take(chain(1, &[]), &[], 1), [2]);
     }
 }
