@@ -92,7 +92,7 @@ for copy in "$DESTINATION" "$DESTINATION-chart"; do
     mkdir new
     node_config new >new.toml
     shares=(kit/*)
-    strongroom restore --config new.toml --from backups --audit backups \
+    strongroom restore --config new.toml --from backups \
         --identity backup.key --kit-share "${shares[0]}" --kit-share "${shares[1]}" --operator-key operator.pem >founding.json
     start_node new
     STRONGROOM_TOKEN=$(jq -r .token founding.json)

@@ -10,7 +10,9 @@ mod change_leaf;
 mod prune;
 pub(crate) mod record_keys;
 mod state;
+mod tail;
 pub(crate) mod view;
 
 pub use change::*;
 pub use state::*;
+pub use tail::AuditTail;

@@ -111,6 +111,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
         credentials: if recover.drop_tokens { OldCredentials::Drop } else { OldCredentials::Keep },
         tombstones: None,
         audit_from: 0,
+        audit_details: Vec::new(),
     };
     let report = tokio::task::spawn_blocking(move || {
         let predecessor = Predecessor {

@@ -22,7 +22,7 @@ use raft_store::backup::BackupSummary;
 use trust::{KitStatement, MemberStatement};
 
 use self::empty_node::EmptyNode;
-use super::archives::AuditArchives;
+use super::archives::{AuditImport, ImportOptions, place_beside};
 use super::backup_source::{self, Purpose};
 use super::init::readmit_expected;
 use super::kits::escrowed_kek;
@@ -64,9 +64,12 @@ pub(crate) struct Restore {
     /// suspended until `strongroom credential resume`; default: delete them
     #[arg(long)]
     suspend_credentials: bool,
-    /// The folder or bucket of the scheduled backups, from which to restore the archived audit log
+    /// The folder or bucket with the audit archive; default: the one that `--from` names or is in
     #[arg(long, value_name = "DIR")]
     audit: Option<PathBuf>,
+    /// Do not import the audit archive, so that the audit log has only the records since the restore
+    #[arg(long, conflicts_with = "audit")]
+    no_audit: bool,
     #[command(flatten)]
     signers: Signers,
     /// The reason for the restore, which the new cluster records
@@ -90,17 +93,32 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     // Use the data directory's disk, because a container's temporary directory is often in memory.
     let disk = config.data_dir.ancestors().find(|dir| dir.is_dir());
     let disk = disk.unwrap_or(Path::new(".")).to_owned();
+    let audit_disk =
+        config.audit.dir.iter().flat_map(|dir| dir.ancestors()).find(|dir| dir.is_dir());
+    let audit_disk = audit_disk.unwrap_or(&disk).to_owned();
     let read = tokio::task::spawn_blocking(move || {
         let identities = backup_source::identities(&identity)?;
         let scratch = || backup_source::scratch_file(&disk);
-        let (backup, coverage) =
-            backup_source::read(&from, &identities, restore.state, Purpose::Restore, &scratch)
-                .map_err(text)?;
-        let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
-        Ok::<_, String>((backup, coverage, archives))
+        let (mut backup, mut coverage) =
+            backup_source::read(&from, &identities, restore.state, Purpose::Restore, &scratch).map_err(text)?;
+        let import = match audit.or_else(|| place_beside(&from)) {
+            _ if restore.no_audit => Err("--no-audit was given".to_owned()),
+            None => Err("--audit must name the archive of a backup on standard input".to_owned()),
+            Some(place) => {
+                let includes_later = restore.state.until.is_none();
+                let options = ImportOptions { place: &place, disk: &audit_disk, includes_later };
+                AuditImport::prepare(&options, identities, &mut backup)
+            }
+        };
+        coverage.other_warnings.extend(match &import {
+            Ok(import) => import.warnings.clone(),
+            Err(cause) => {
+                vec![format!("the audit log continues without its earlier records: {cause}")]
+            }
+        });
+        Ok::<_, String>((backup, coverage, import.ok()))
     });
-    let (backup, mut coverage, archives) = read.await.map_err(text)??;
-    coverage.other_warnings.extend(archives.as_ref().and_then(AuditArchives::warning));
+    let (backup, coverage, mut archives) = read.await.map_err(text)??;
     let verdict = if coverage.problems.is_empty() { "intact" } else { "INCOMPLETE" };
     print_stderr(format_args!(
         "the backup is {verdict}: cluster {} at index {}, {} records, complete up to {}",
@@ -132,18 +150,26 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
     drop(kit);
     print_stderr(format_args!("the HSM can unwrap every key in the backup; building the state"));
     let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
+    let audit_details = archives.iter().flat_map(|import| import.details.clone()).collect();
     let coverage = Some(coverage);
-    let options =
-        SuccessorOptions { member, reason, credentials, tombstones, audit_from, coverage };
+    let options = SuccessorOptions {
+        member,
+        reason,
+        credentials,
+        tombstones,
+        audit_from,
+        audit_details,
+        coverage,
+    };
     let storage = StorageOptions::from_config(&config);
     let report = tokio::task::spawn_blocking(move || {
         let dir = node.dir();
         let successor = plan_from_backup(&storage, &backup, options, shares)?;
         let records = &backup.records;
         if let Some(archives) = &archives {
-            archives.save_unverified(dir.path(), records)?;
+            archives.save_unverified(dir.path());
         }
-        let mut leaves = archives.as_ref().map(|archives| archives.batches(records));
+        let mut leaves = archives.as_mut().map(|archives| archives.batches(records));
         seed_replica(dir, &storage, successor, records, leaves.as_mut().map(|leaves| leaves as _))
     });
     let report = report.await.map_err(text)??;

@@ -58,6 +58,8 @@ pub(crate) struct SuccessorOptions {
     pub(crate) tombstones: Option<Tombstones>,
     /// The index of the oldest audit record that is available.
     pub(crate) audit_from: u64,
+    /// Further details for the new cluster's first audit record.
+    pub(crate) audit_details: Vec<(String, String)>,
     /// For a restore, which changes the backup contains.
     pub(super) coverage: Option<Coverage>,
 }
@@ -243,6 +245,7 @@ pub(crate) fn plan_successor<R: Records>(
     }
     let signers = trust::signer_keys(&options.member.signatures);
     let mut audit_details = view::signer_details(predecessor.records, &signers).map_err(text)?;
+    audit_details.extend(options.audit_details);
     if !options.reason.is_empty() {
         audit_details
             .push(("reason".into(), options.reason.chars().take(OPERATOR_REASON_MAX).collect()));

@@ -48,6 +48,11 @@ impl BackupRecords {
         Ok(())
     }
 
+    /// Overrides records. They no longer match their summary, so no delta can be applied afterwards.
+    pub fn amend(&mut self, changes: Changes) {
+        self.changes.extend(changes);
+    }
+
     fn totals_after(&self, lineage: Lineage, delta: &StateDelta) -> io::Result<StateMeta> {
         let digest_key = DigestKey::new(&lineage.0);
         let mut totals = self.totals.clone();

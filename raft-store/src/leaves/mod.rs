@@ -26,4 +26,4 @@ mod tests;
 pub use batch::LeafBatch;
 pub(crate) use segments::ExtraLeaves;
 pub use store::LeafError;
-pub(crate) use store::{LeafStore, is_disk_full, stored_root};
+pub(crate) use store::{BUNDLE_BYTES_MAX, LeafStore, is_disk_full, stored_root};

@@ -18,6 +18,8 @@ use super::segments::{ExtraLeaves, SegmentFiles};
 use super::tail::LeafBuffer;
 use crate::config::Config;
 
+/// The size of the largest batch that is accepted from a peer or an archive.
+pub(crate) const BUNDLE_BYTES_MAX: usize = BODY_MAX / 2;
 /// The delay between attempts to write to a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -150,7 +152,7 @@ impl LeafStore {
         let is_well_formed = (first.saturating_add(1)..=size.min(segment.leaves().end))
             .contains(&end)
             && batch.before.size() == first - segment.leaves().start
-            && batch.bundle.len() <= BODY_MAX / 2
+            && batch.bundle.len() <= BUNDLE_BYTES_MAX
             && bundle::is_complete(&batch.bundle);
         if !is_well_formed {
             return Err(LeafError::HashMismatch(first));

@@ -15,7 +15,6 @@ use crypto::backup::EncryptingWriter;
 use model::{BackupRecord, view};
 use model_types::ClusterId;
 use pipeline::Error;
-use raft_store::archive;
 use raft_store::backup::SnapshotExport;
 use tokio::time::Instant;
 
@@ -23,8 +22,8 @@ use crate::config::BackupSchedule;
 use crate::increments::IncrementWriter;
 use crate::inventory::Inventory;
 use crate::metrics::BACKUP_SECONDS;
+use crate::recorder;
 use crate::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
-use crate::{archives, recorder};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -91,7 +90,7 @@ impl FullBackupWriter {
         export: SnapshotExport,
     ) -> io::Result<u64> {
         let handles = &self.service.handles;
-        let BackupSchedule { destination, recipients, audit, .. } = &*self.schedule;
+        let BackupSchedule { destination, recipients, .. } = &*self.schedule;
         let write = |path: &str, fill: Fill<'_>| {
             let encrypt = |target: &mut dyn Write| {
                 let target = CancellableWriter { target, stop: &|| handles.cluster.is_draining() };
@@ -106,22 +105,6 @@ impl FullBackupWriter {
                 Box::new(encrypt),
             )
         };
-        // Archive the audit log first, so that its records are stored when the backup appears. An
-        // archiving failure does not prevent the backup.
-        let log = handles.local.read(|view| view::audit_log(view)).map_err(io::Error::other)?;
-        if let Some(log) = log.filter(|_| *audit) {
-            let files = handles.replica.audit();
-            let archived = archives::archive(
-                destination,
-                &files,
-                log.cluster,
-                export.bytes(),
-                &|path, leaves| {
-                    write(path, Box::new(|mut target| archive::write(&files, leaves, &mut target)))
-                },
-            );
-            handles.cluster.report_audit_archive(archived);
-        }
         write(&name.to_string(), Box::new(|mut target| export.copy_to(&mut target).map(drop)))
     }
 

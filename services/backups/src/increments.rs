@@ -217,9 +217,9 @@ impl IncrementWriter {
     /// On the writer, stores the last changes before the node stops. The increment is not recorded,
     /// because the cluster may have no quorum any more.
     pub(crate) async fn flush(&self) -> Result<(), Error> {
-        if let Some(CurrentChain { record, head, progress, .. }) = self.current()?
+        if let Some(CurrentChain { record, head, progress, audit_size }) = self.current()?
             && head.writer == self.service.handles.local.node_id()
-            && progress.last_change > head.index
+            && (progress.last_change > head.index || audit_size > head.audit_size)
             && record.recipients == self.recipients_hash
             && self.is_stored(&record, head).await?
         {

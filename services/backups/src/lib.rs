@@ -18,7 +18,7 @@ mod view;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use archives::AuditArchive;
+pub use archives::{AuditArchive, subtract};
 pub use config::BackupSchedule;
 pub use handles::{BackupHandles, ClusterAccess};
 pub use member::BackupReason;

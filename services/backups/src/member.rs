@@ -10,6 +10,7 @@ use pipeline::Error;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use crate::archives::AuditArchiver;
 use crate::config::BackupSchedule;
 use crate::full::FullBackupWriter;
 use crate::increments::IncrementWriter;
@@ -35,6 +36,7 @@ pub enum BackupReason {
 #[derive(Debug)]
 pub(crate) struct MemberBackups {
     writer: FullBackupWriter,
+    pub(crate) archiver: AuditArchiver,
     status: Mutex<BackupStatus>,
     chain_status: Mutex<ChainStatus>,
     backup_failed: Notify,
@@ -58,9 +60,11 @@ impl MemberBackups {
         let increments = schedule
             .continuous
             .then(|| Arc::new(IncrementWriter::new(service.clone(), Arc::clone(&schedule))));
+        let archiver = AuditArchiver::new(service.clone(), Arc::clone(&schedule));
         let writer = FullBackupWriter { service, schedule, increments };
         let member = Self {
             writer,
+            archiver,
             status: status.into(),
             chain_status: chain_status.into(),
             backup_failed: Notify::new(),
@@ -96,7 +100,7 @@ impl MemberBackups {
                 writer.run().await;
             }
         };
-        tokio::join!(self.watch_destination(), increments);
+        tokio::join!(self.watch_destination(), increments, Box::pin(self.archiver.run()));
     }
 
     async fn watch_destination(&self) {

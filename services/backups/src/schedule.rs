@@ -68,11 +68,15 @@ impl ScheduledBackups {
             _ = stop.wait_for(|stop| *stop) => {}
             () = Box::pin(self.run_tasks()) => {}
         }
-        if let Some(writer) = self.increments()
-            && timeout(FLUSH_TIMEOUT, writer.flush()).await != Ok(Ok(()))
-        {
-            tracing::warn!("stopping before the last changes are in the backup");
-        }
+        let Some(member) = self.member.get() else { return };
+        let increments = async {
+            if let Some(writer) = self.increments()
+                && timeout(FLUSH_TIMEOUT, writer.flush()).await != Ok(Ok(()))
+            {
+                tracing::warn!("stopping before the last changes are in the backup");
+            }
+        };
+        let _ = tokio::join!(increments, timeout(FLUSH_TIMEOUT, Box::pin(member.archiver.flush())));
     }
 
     async fn run_tasks(&self) {
@@ -122,11 +126,17 @@ impl ScheduledBackups {
             progress.is_some() && chains.iter().any(|(_, status)| status.is_continuous);
         let continuous = (is_configured || is_required)
             .then(|| continuous_view(&progress.unwrap_or_default(), &chains, local.now()));
+        let has_audit_archive = self.member.get().is_some_and(|own| own.archiver.is_current());
         let foreign = chains.into_iter().filter(|(_, status)| status.foreign_count > 0);
         let foreign_backups = foreign
             .map(|(node, status)| (node, status.foreign_count, status.foreign_names))
             .collect();
-        Some(BackupView { continuous, foreign_backups, ..backup_view(&statuses) })
+        Some(BackupView {
+            continuous,
+            foreign_backups,
+            has_audit_archive,
+            ..backup_view(&statuses)
+        })
     }
 
     /// Starts a backup at the leader's request, without waiting for it to finish.

@@ -17,6 +17,7 @@ pub(crate) fn backup_view(statuses: &[(NodeId, BackupStatus)]) -> BackupView {
         failed: failed.max().map(|(_, node, reason)| (node, reason.clone())),
         continuous: None,
         foreign_backups: Vec::new(),
+        has_audit_archive: false,
     }
 }
 

@@ -206,13 +206,14 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     );
     cluster.reconfigure(0, |config| config + &schedule).await;
     let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
-    let archive = |first: u64, ending: &str| archives.join(format!("audit-{first:020}.{ending}"));
-    eventually("the newest segment", async || archive(512, "part.age").exists()).await;
+    let archive = |first: u64| archives.join(format!("audit-{first:020}.age"));
+    let has_part = |first: u64| {
+        let mut files = fs::read_dir(&archives).into_iter().flatten().flatten();
+        files.any(|file| file.file_name().to_string_lossy().contains(&format!("-{first:020}-")))
+    };
+    eventually("an older segment", async || archive(256).exists()).await;
     encrypt_times(&cluster, 256).await;
-    eventually("the segment is archived", async || {
-        archive(512, "age").exists() && !archive(512, "part.age").exists()
-    })
-    .await;
+    eventually("the segment is archived", async || archive(512).exists() && !has_part(512)).await;
 
     cluster.kill(0);
     cluster.await_exit(0).await;
@@ -222,14 +223,18 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let restore = format!(
         "restore --config {config} --from backup --identity identity --operator-key {key} --audit backups"
     );
-    let good = fs::read(archive(0, "age")).unwrap();
-    fs::write(archive(0, "age"), &good[..good.len() - 1]).unwrap();
-    assert!(run_cli(&cluster, &restore, 1).contains("audit-00000000000000000000.age"));
-    fs::write(archive(0, "age"), forge(&good, &folder.join("identity"))).unwrap();
-    assert!(run_cli(&cluster, &restore, 1).contains("do not hash to the audit log of this backup"));
-    assert!(!cluster.nodes[0].data_dir.exists());
+    let good = fs::read(archive(0)).unwrap();
+    for (bad, cause) in [
+        (good[..good.len() - 1].to_vec(), "audit-00000000000000000000.age"),
+        (forge(&good, &folder.join("identity")), "do not hash to the audit log of this backup"),
+    ] {
+        fs::write(archive(0), bad).unwrap();
+        let output = run_cli(&cluster, &restore, 0);
+        assert!(output.contains(cause) && output.contains("gap: the records 0 to 255"), "{output}");
+        fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
+    }
 
-    fs::write(archive(0, "age"), good).unwrap();
+    fs::write(archive(0), good).unwrap();
     let output = run_cli(&cluster, &restore, 0);
     let response: Value =
         serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();

@@ -130,7 +130,7 @@ async fn verify_drill_and_restore_read_the_increments_and_the_audit_archive() {
     assert!(drill["passed"] == true && drill["keys"] == 2, "{drill}");
 
     let node = production.empty_node("restored");
-    let (_node, restored) = production.restore_and_start(node, &format!("--audit {url}")).await;
+    let (_node, restored) = production.restore_and_start(node, "").await;
     assert_decrypts(&restored, "later", ciphertext).await;
     assert_eq!(restored.key("k").await.unwrap().state, KeyState::Disabled);
     assert_eq!(oldest_records(&restored).await, records);

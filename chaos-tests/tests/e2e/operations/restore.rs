@@ -3,6 +3,7 @@
 //! a list of revoked keys.
 
 mod archived;
+mod audit_archive;
 mod chains;
 mod erasures;
 mod exposed_keys;

@@ -92,6 +92,7 @@ fn restore(
         credentials: OldCredentials::Drop,
         tombstones: None,
         audit_from: u64::MAX,
+        audit_details: Vec::new(),
     };
     let storage = StorageOptions { format_max: model::FORMAT, audit_disk: None };
     let successor = plan_from_backup(&storage, backup, options, shares).map_err(Damaged)?;

@@ -109,6 +109,9 @@ pub struct BackupView {
     /// number and the first names. Retention never deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_backups: Vec<(NodeId, u64, Vec<String>)>,
+    /// Whether the leader found the newest audit records in its destination when it last looked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_audit_archive: bool,
 }
 
 /// How far the continuous backup is complete.

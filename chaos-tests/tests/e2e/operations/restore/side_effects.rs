@@ -11,9 +11,7 @@ use serde_json::{Value, json};
 use wire::KeyState;
 
 use super::exposed_keys::{assert_only_the_data_key_is_rotated, create_keys};
-use crate::e2e::support::audit::{
-    encrypt_times, eventually, run_cli, small_segments, start_with_encrypts,
-};
+use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::until_status;
 
 pub(crate) fn new_recipient(cluster: &DevCluster) -> String {
@@ -74,50 +72,4 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
     .await;
     assert_only_the_data_key_is_rotated(&cluster).await;
     assert_eq!(cluster.status().await.exposed_keys, []);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn audit_archives_older_than_the_backup_are_partly_restored() {
-    for (count, partial) in [(20, 0), (300, 256)] {
-        let mut cluster = start_with_encrypts(&small_segments(1), count).await;
-        run_cli(&cluster, "key create archived", 0);
-        let recipient = new_recipient(&cluster);
-        let backups = cluster.folder().join("backups");
-        fs::create_dir(&backups).unwrap();
-        let schedule = format!(
-            "[backup]\ninterval = '1s'\nfolder = '{}'\nrecipients = ['{recipient}']\n",
-            backups.display()
-        );
-        cluster.reconfigure(0, |config| config + &schedule).await;
-        let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
-        // Scheduled backups copy the audit log's segment files newest first, so all are copied once
-        // the oldest one appears.
-        let oldest = format!("audit-{:020}.{}", 0, if partial == 0 { "part.age" } else { "age" });
-        eventually("the archives", async || archives.join(&oldest).exists()).await;
-        cluster.reconfigure(0, |config| config.replace(&schedule, "")).await;
-        encrypt_times(&cluster, 5).await;
-        run_cli(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
-
-        let output = restore(&mut cluster, "--audit backups").await;
-        let saved =
-            fs::read_to_string(cluster.nodes[0].data_dir.join("audit-unverified.jsonl")).unwrap();
-        assert!(saved.contains("archived"), "{saved}");
-        let first_missing = partial + saved.lines().count();
-        assert!(
-            output.contains(&format!("older than the backup: leaves {first_missing} to")),
-            "{output}"
-        );
-        encrypt_times(&cluster, 1).await;
-        let copies = async || cluster.client().audit().await.unwrap().copies;
-        if partial > 0 {
-            run_cli(&cluster, "audit export --jsonl restored --to 255", 0);
-            // The restore left a gap in the audit log. The cluster reports zero complete copies of
-            // the log until the segment file with the gap is pruned.
-            assert_eq!(copies().await, 0);
-            encrypt_times(&cluster, 256).await;
-            run_cli(&cluster, "audit prune --before 512 --yes", 0);
-        }
-        assert!(run_cli(&cluster, "audit search --key k", 0).contains("released"));
-        eventually("the log is complete", async || copies().await == 1).await;
-    }
 }

@@ -12,7 +12,7 @@ use crate::report::page::{list, name, words};
 /// Identifiers and hashes, which only `report.json` shows.
 const HIDDEN_DETAILS: &str = "approval binding grant hash idempotency_key members number \
     object_id public_key_hash secret_id session signer_keys standing from_checkpoint from_log_key \
-    from_root from_term";
+    from_root from_term backup_root";
 
 /// An action, and what its caller did. Braces name a detail of the record, or one of the values that
 /// [`placeholder`] computes. The first row for which the record has every value is used.
