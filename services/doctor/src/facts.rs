@@ -41,6 +41,10 @@ pub(crate) struct Facts {
     pub(crate) minting: Minting,
     pub(crate) is_development: bool,
     pub(crate) has_sink: bool,
+    /// Whether a sink sends every record to another system.
+    pub(crate) has_remote_sink: bool,
+    /// Whether the leader has seen the newest audit records in its backup destination.
+    pub(crate) has_audit_archive: bool,
     /// An id is `None` if the caller may not read it.
     pub(crate) failing_sinks: Vec<Option<String>>,
     pub(crate) ca_expires_at: Option<Time>,

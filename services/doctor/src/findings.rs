@@ -282,6 +282,14 @@ fn operator_threshold(facts: &Facts) -> Option<Finding> {
 }
 
 fn audit_sink(facts: &Facts) -> Option<Finding> {
+    // Without a schedule, operators copy both backups and files off the hosts by means that no node sees.
+    if facts.backup_interval.is_some() && !facts.has_audit_archive && !facts.has_remote_sink {
+        let message = "The audit log would be lost with the nodes. The leader has not confirmed that \
+                       the backups archive it, and a file sink stays on its host. Turn on or repair \
+                       `backup.audit`, or send all records to another system.";
+        let fix = "strongroom audit sinks add siem --kind syslog --address siem.example:6514 --tls";
+        return Some(warning("no_audit_sink", message, fix));
+    }
     let message = "The audit log has no sink. Send it to another system, or to a file that your log \
                    shipper collects.";
     let fix = "strongroom audit sinks add local --kind file --path audit.jsonl";

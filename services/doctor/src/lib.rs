@@ -127,6 +127,11 @@ impl Doctor {
                 minting: view::minting(authz)?,
                 is_development: view::is_development(authz)?,
                 has_sink: !view::sinks(authz)?.is_empty(),
+                has_remote_sink: view::sinks(authz)?.iter().any(|sink| {
+                    !matches!(sink.destination, model::Destination::File { .. })
+                        && sink.filter == model::SinkFilter::default()
+                }),
+                has_audit_archive: backups.is_some_and(|backups| backups.has_audit_archive),
                 failing_sinks: failing_sinks
                     .into_iter()
                     .map(|id| sees_sinks.then_some(id))
