@@ -15,6 +15,26 @@ Values = dict[str, Any]
 TEAM = {"namespaceSelector": {"matchLabels": {"kms": "caller"}}}
 MONITORING = {"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+HYBRID_RECIPIENT = (
+    "age1pq1m2a2d33xgfk69pegqzhjg6g87usm6ghteupcxv427rqpzxtma0c4pvsfe29z55hkys53ghpfu62r7egcpyvhvhjl797qv6nny9cqt66"
+    "svpgcdf9tv60lqsjshrmgjmf6tg06d0yx6xchas6ymzeesusmr5u5wmsc62q8s4tg5vn62esgtxa8su0d69sr6avwur589pxmpq0cyc38mflx7"
+    "27vt4j46q5fxlk3vhg05u4cpy7wgf4vgwyeevrxxy2paxrpxuaxzjkqdd9upzar5qlkz36fl7fe2ags9t44r88mgv06lwc22wnehyt2w7ggzqn"
+    "w9sj00w569wucnejek5ktzw072hhk2x3n90qug6uxx8jrx5d8yv7m6vvfgx4d0tyeyzunxp8r83a29xpnku6hjd3xrs9uq8knqfckju64a7ngq"
+    "kfeaxcjn8ufk2x2lpwg449z3h6paanhteyjhffcxatpza40mhch8x5xeumdzfeggk4m6ptm4ja3xl8uhm4aw8hjdde0z7ccn022rysy820zc6a"
+    "5yexenlxqcnnqfpgjjjmmva9vs0z0c9ss6qfksk8n0zzp4qzaxsn47gdl5j9m5aat0zt5tyjmt3s8vpddz45jr6h2d0qexgheyxxzzwzy2c5fv"
+    "cj4een738yczee48wfwajur4aj3gtw6ggextxl7epr03lwqndc2v964s752tvae4fjfcw4cuhfr9jamfpwa6cyctcdjwq3vy0hfqtqjjk5dw7q"
+    "cwgvzlaj98wg3fl88y4xu5uce3cy6n8ermxccpfk59g7ds5rysvcmenuslkhx8yumwh5h220ee4pmm44x5zs90qhq5rgjt3gwy2rlusctn88gy"
+    "gus5jztn9khjg3r6n9rsm9tknlk22722yct9df5peacup2xrz57ewn2zxw2hyq69x4j8xg9yktdcw9gxskhcxrjcgfz2yq8nunmpthrzsapss5"
+    "hlruqfk03qtu04n386khjl6t89gkf50yt4ajjz9rh7j32779nh53vq7zegvgzszeqs2hwqv43tvap8qpewetnkgxrlxyf6vnpnz452pp2ewm6s"
+    "5em2629m62udrrjp08tkfceqt66r9rl0k9jq3g9tp8m8y4stfdfv7svmgp3kqjjh9s2k0gjkhyxeyg98cva654fdnuscttc8xh2zvvsusagvp3"
+    "egyfmp8qstfduk3hefkpwc7n2sl4venngpn4ejfrtagjf7td4xh0unsfzjgadrjcnj5xg6nm4kufrzezwnz40kwtz3cgnqvv3c9lkkxu4q9guy"
+    "cjfcqdlg4eyyucsqd5wk08pu26gtgv8lxa20mvnrhhhc9wlgsdlepw8kpdy8y6rw4gm8ppkyedd6ft3407zysfsp99p0f8ntzypga9nrxggvuk"
+    "ndevtvcv27n9pggnxlpap5a93gqy2d93p9vjveg2a8g7qvursn54vk4yk8r827drzjl5uqgk8vk7uvpmu7ffqtqggd82jp88cw2d04d0ygh8lc"
+    "xznmuftd76fzv7jvx007w420pm5lz6q3kfktgj4znddedrr4d2g25kt06zv8mjgqn3nwkhz5e9p3zwyzfnqfcwex9cnv8phkfelllac49lhe24"
+    "xxz3as5x2ksz2mvggmaxh9n64j29d4vj203w05wmngrd8gxupxcwc73a8xevya2fram08ndwf2edap99tregdhqk8s9cze42p2pycxgw96hqla"
+    "gfqvv2y2x4uwq4yg5aawlqh0se6jh3j3heytnq60dy9t2f8ulpulhwcexnh8g5jmqckajq6v6vmqfj5g29y3n9mcj9yxr862v86ujgchv27cv2"
+    "ws7m3kdg3rhsz0qz3uksuuvutehk8dgqskvjelskemxlknpeqrssmgafwtyme2wh7q4vrphu0f4wxth56vgpgzsha"
+)
 SCHEDULE: Values = {"interval": "6h", "recipients": [RECIPIENT]}
 BUCKET: Values = {"bucket": "kms-backups", "region": "eu-west-1", "secretName": "s3"}
 LIBRARY = {"name": "library", "mountPath": "/opt/hsm"}
@@ -332,7 +352,7 @@ INSTALLATIONS: dict[str, Installation] = {
             "backup": {
                 "interval": "6h",
                 "keep": 28,
-                "recipients": [RECIPIENT],
+                "recipients": [HYBRID_RECIPIENT],
                 "volume": {"nfs": {"server": "nas.example", "path": "/kms"}},
             }
         }
@@ -507,6 +527,14 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "backups for nobody": ({"backup": {"interval": "1h"}}, "recipients"),
     "backups for a private key": (
         {"backup": {"interval": "1h", "recipients": ["AGE-SECRET-KEY-1"], "volume": {"emptyDir": {}}}},
+        "recipients",
+    ),
+    "backups for both kinds of key": (
+        {"backup": {"interval": "1h", "recipients": [RECIPIENT, HYBRID_RECIPIENT], "s3": BUCKET}},
+        "must not mix",
+    ),
+    "backups for a part of a key": (
+        {"backup": {"interval": "1h", "recipients": [HYBRID_RECIPIENT[:-1]], "s3": BUCKET}},
         "recipients",
     ),
     "backups without a destination": ({"backup": SCHEDULE}, "one destination"),

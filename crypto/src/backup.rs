@@ -1,30 +1,28 @@
-//! Backup encryption in the age v1 format (C2SP), with X25519 recipients.
+//! Backup encryption in the age v1 format (C2SP).
 //!
-//! Any age tool can decrypt the files, so backups do not depend on Strongroom. Encryption and
+//! The age tool can decrypt the files, so backups do not depend on Strongroom. Encryption and
 //! decryption stream in 64 KiB chunks. Anyone can encrypt to a recipient, so successful decryption
 //! proves that a file is unmodified, but not who created it.
 //!
 //! Only this module uses the `age` crate. Passphrases, plugins, SSH keys and ASCII armour are
 //! deliberately unsupported.
 
-#![expect(deprecated, reason = "age prefers hybrid recipients, but operators have X25519 keys")]
+mod keys;
 
 use std::collections::HashSet;
 use std::fmt;
-use std::io::{self, BufReader, Read, Write};
-use std::str::FromStr;
+use std::io::{self, BufRead, BufReader, Chain, Cursor, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use age::secrecy::ExposeSecret;
 use age::stream::{StreamReader, StreamWriter};
 use age::{DecryptError, Decryptor, EncryptError, Encryptor};
 use age_core::format::{FileKey, Stanza};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use model_types::ClusterId;
-use x25519_dalek::{PublicKey, StaticSecret};
-use zeroize::Zeroizing;
+
+pub use self::keys::{
+    Identities, IdentityError, Recipient, RecipientError, RecipientListError, check_recipients,
+};
 
 /// The number of plaintext bytes in one age chunk.
 const CHUNK_LEN: u64 = 64 << 10;
@@ -33,131 +31,14 @@ const BUFFER_LEN: usize = 256 << 10;
 const LABEL_STANZA: &str = "strongroom-cluster";
 /// The label is the second line of a file, and ends within this many bytes.
 const LABEL_END_MAX: u64 = 128;
-
-/// An X25519 public key that a backup is encrypted to.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Recipient(age::x25519::Recipient);
-
-/// Why a backup recipient is invalid.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RecipientError {
-    /// A private key was given. The error message must not echo it.
-    #[error("a recipient must be a public key, but this is a private key")]
-    Private,
-    #[error(
-        "a recipient must be `age1` and 58 characters, or a raw X25519 key of 32 bytes in base64"
-    )]
-    Malformed,
-    #[error("its checksum does not match: a character is wrong or missing")]
-    Checksum,
-    #[error("this public key is weak: anyone could decrypt the backup")]
-    Weak,
-}
-
-impl FromStr for Recipient {
-    type Err = RecipientError;
-
-    fn from_str(text: &str) -> Result<Self, RecipientError> {
-        let lower = Zeroizing::new(text.to_ascii_lowercase());
-        if lower.starts_with("age-secret-key-") {
-            return Err(RecipientError::Private);
-        }
-        let raw: [u8; 32] = if lower.starts_with("age1") {
-            let (hrp, raw) = bech32::decode(text).map_err(|_| RecipientError::Checksum)?;
-            if !hrp.as_str().eq_ignore_ascii_case("age") {
-                return Err(RecipientError::Malformed);
-            }
-            raw.try_into().map_err(|_| RecipientError::Malformed)?
-        } else {
-            let raw = STANDARD.decode(text).map_err(|_| RecipientError::Malformed)?;
-            raw.try_into().map_err(|_| RecipientError::Malformed)?
-        };
-        // Reject small-order points, for which every key exchange yields the same known secret.
-        let probe = StaticSecret::from([0x5a; 32]).diffie_hellman(&PublicKey::from(raw));
-        if !probe.was_contributory() {
-            return Err(RecipientError::Weak);
-        }
-        let hrp = bech32::Hrp::parse("age").expect("`age` is a valid Bech32 prefix");
-        let text = bech32::encode::<bech32::Bech32>(hrp, &raw).expect("32 bytes fit in Bech32");
-        text.parse().map(Self).map_err(|_| RecipientError::Malformed)
-    }
-}
-
-/// Formats the recipient as `age1...`.
-impl fmt::Display for Recipient {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for Recipient {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-/// The private keys from an age identity file, which decrypt backups.
-pub struct Identities(Vec<age::x25519::Identity>);
-
-/// Why an age identity file is invalid.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum IdentityError {
-    #[error("there is no identity in it: a line `AGE-SECRET-KEY-1...` is expected")]
-    None,
-    #[error("line {0} is neither an identity (`AGE-SECRET-KEY-1...`) nor a comment (`#`)")]
-    Line(usize),
-    #[error("it is encrypted: decrypt it with `age --decrypt -o PLAIN FILE`")]
-    Encrypted,
-}
-
-impl Identities {
-    /// Generates a random X25519 private key (an age identity) for decrypting backups.
-    pub fn generate() -> Self {
-        Self(vec![age::x25519::Identity::generate()])
-    }
-
-    /// Parses an age identity file.
-    pub fn parse(file: &str) -> Result<Self, IdentityError> {
-        if ["age-encryption.org/", "-----BEGIN AGE"].iter().any(|start| file.starts_with(start)) {
-            return Err(IdentityError::Encrypted);
-        }
-        let mut identities = Vec::new();
-        for (number, line) in (1..).zip(file.lines()) {
-            let line = line.trim();
-            if !line.is_empty() && !line.starts_with('#') {
-                // Bech32 allows either case, but `age` accepts an identity only in upper case.
-                let line = Zeroizing::new(line.to_ascii_uppercase());
-                let identity = line.parse().map_err(|_| IdentityError::Line(number))?;
-                identities.push(identity);
-            }
-        }
-        if identities.is_empty() { Err(IdentityError::None) } else { Ok(Self(identities)) }
-    }
-
-    /// Formats the keys as an age identity file.
-    pub fn to_file(&self) -> Zeroizing<String> {
-        let mut file = Zeroizing::new(String::with_capacity(256 * self.0.len()));
-        for identity in &self.0 {
-            file.push_str("# public key: ");
-            file.push_str(&identity.to_public().to_string());
-            file.push('\n');
-            file.push_str(identity.to_string().expose_secret());
-            file.push('\n');
-        }
-        file
-    }
-
-    /// Returns the public keys of these identities.
-    pub fn recipients(&self) -> Vec<Recipient> {
-        self.0.iter().map(|identity| Recipient(identity.to_public())).collect()
-    }
-}
-
-impl fmt::Debug for Identities {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Identities").field(&self.recipients()).finish()
-    }
-}
+/// The label by which age keeps hybrid and classic recipients out of one file.
+const HYBRID_AGE_LABEL: &str = "postquantum";
+/// Has room for the most hybrid recipients that a backup can have, at 1,557 bytes each.
+const HEADER_BYTES_MAX: u64 = 128 << 10;
+/// Nodes of release 0.5 accept any number of recipients, so this is more than a node writes.
+const HEADER_RECIPIENTS_MAX: usize = 256;
+/// Two lines for each recipient, and some for the version, the label, age's filler and the MAC.
+const HEADER_LINES_MAX: usize = 2 * HEADER_RECIPIENTS_MAX + 8;
 
 /// A writer that encrypts its input. The output cannot be decrypted unless [`EncryptingWriter::finish`]
 /// is called.
@@ -167,7 +48,7 @@ pub struct EncryptingWriter<W: Write> {
 }
 
 impl<W: Write> EncryptingWriter<W> {
-    /// Starts a file that any one of `recipients` can decrypt. At least one recipient is required.
+    /// Starts a file that any one of `recipients` can decrypt. They must pass [`check_recipients`].
     pub fn start(recipients: &[Recipient], target: W) -> io::Result<Self> {
         Self::start_labelled(recipients, None, target)
     }
@@ -179,12 +60,14 @@ impl<W: Write> EncryptingWriter<W> {
         target: W,
     ) -> io::Result<Self> {
         // age counts the label as a recipient, and would write a file that no key decrypts.
-        let label = cluster.map(ClusterLabel).filter(|_| !recipients.is_empty());
+        let label = cluster.zip(recipients.first());
+        let label =
+            label.map(|(cluster, first)| ClusterLabel { cluster, is_hybrid: first.is_hybrid() });
         let label = label.iter().map(|label| label as &dyn age::Recipient);
         let written = Arc::new(AtomicU64::new(0));
-        let each = recipients.iter().map(|recipient| &recipient.0 as &dyn age::Recipient);
-        let encryptor = Encryptor::with_recipients(label.chain(each))
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "there is no recipient"))?;
+        let encryptor =
+            Encryptor::with_recipients(label.chain(recipients.iter().map(Recipient::as_age)))
+                .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))?;
         let stream =
             encryptor.wrap_output(CountingWriter { target, written: Arc::clone(&written) })?;
         Ok(Self { stream, header_len: written.load(Ordering::Relaxed) })
@@ -219,12 +102,17 @@ impl<W: Write> fmt::Debug for EncryptingWriter<W> {
 
 /// A stanza of the age header that wraps no key. The format requires readers to skip stanzas of
 /// unknown types.
-struct ClusterLabel(ClusterId);
+struct ClusterLabel {
+    cluster: ClusterId,
+    /// age requires this stanza to claim the same kind as the recipients beside it.
+    is_hybrid: bool,
+}
 
 impl age::Recipient for ClusterLabel {
     fn wrap_file_key(&self, _: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), EncryptError> {
-        let args = vec![self.0.to_string()];
-        Ok((vec![Stanza { tag: LABEL_STANZA.into(), args, body: Vec::new() }], HashSet::new()))
+        let args = vec![self.cluster.to_string()];
+        let labels = self.is_hybrid.then(|| HYBRID_AGE_LABEL.to_owned()).into_iter().collect();
+        Ok((vec![Stanza { tag: LABEL_STANZA.into(), args, body: Vec::new() }], labels))
     }
 }
 
@@ -260,7 +148,10 @@ impl<W: Write> Write for CountingWriter<W> {
 /// Why a backup's header cannot be decrypted.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error("it is not an encrypted backup (age v1), or its header is damaged")]
+    #[error(
+        "it is not an encrypted backup (age v1), or its header is damaged or exceeds \
+         {HEADER_RECIPIENTS_MAX} recipients or {HEADER_BYTES_MAX} bytes"
+    )]
     NotABackup,
     #[error("it is for other recipients: none of these identities opens it")]
     OtherRecipients,
@@ -283,16 +174,33 @@ impl From<DecryptError> for OpenError {
 
 /// A reader that decrypts a backup and yields only authenticated data. Truncation is detected only
 /// by reading to the end.
-pub struct DecryptingReader<R: Read>(StreamReader<BufReader<R>>);
+pub struct DecryptingReader<R: Read>(StreamReader<Chain<Cursor<Vec<u8>>, BufReader<R>>>);
 
 impl<R: Read> DecryptingReader<R> {
     /// Reads the backup's age header and decrypts it with one of `identities`.
     pub fn start(identities: &Identities, source: R) -> Result<Self, OpenError> {
-        let decryptor = Decryptor::new_buffered(BufReader::with_capacity(BUFFER_LEN, source));
-        let each = identities.0.iter().map(|identity| identity as &dyn age::Identity);
-        let opened = decryptor.and_then(|decryptor| decryptor.decrypt(each));
-        opened.map(Self).map_err(OpenError::from)
+        let mut source = BufReader::with_capacity(BUFFER_LEN, source);
+        let header = read_header(&mut source)?;
+        let decryptor = Decryptor::new_buffered(Cursor::new(header).chain(source))?;
+        Ok(Self(decryptor.decrypt(identities.as_age())?))
     }
+}
+
+/// Reads up to the line with the header's MAC. age itself would buffer a header of any size, and
+/// parse all of it again for each line.
+fn read_header(source: &mut dyn BufRead) -> Result<Vec<u8>, OpenError> {
+    let mut source = source.take(HEADER_BYTES_MAX);
+    let mut header = Vec::new();
+    for _ in 0..HEADER_LINES_MAX {
+        let start = header.len();
+        source.read_until(b'\n', &mut header).map_err(DecryptError::Io)?;
+        match &header[start..] {
+            [b'-', b'-', b'-', .., b'\n'] => return Ok(header),
+            [.., b'\n'] => {}
+            _ => break,
+        }
+    }
+    Err(OpenError::NotABackup)
 }
 
 impl<R: Read> Read for DecryptingReader<R> {
@@ -317,6 +225,8 @@ impl<R: Read> fmt::Debug for DecryptingReader<R> {
 
 #[cfg(test)]
 mod tests {
+    use model_types::limits::BACKUP_RECIPIENTS_MAX;
+
     use super::*;
 
     fn encrypted(to: &[Recipient], plaintext: &[u8]) -> Vec<u8> {
@@ -350,11 +260,13 @@ mod tests {
             assert!(error.contains("other recipients"), "{error}");
         }
         assert!(EncryptingWriter::start(&[], Vec::new()).is_err());
+        let mixed = [to, Identities::generate_classic().recipients()].concat();
+        assert!(EncryptingWriter::start(&mixed, Vec::new()).is_err());
     }
 
     #[test]
     fn modified_truncated_or_extended_file_is_rejected() {
-        let ours = Identities::generate();
+        let ours = Identities::generate_classic();
         // With 65,536 bytes the last chunk is full, so only its final-chunk flag marks the end of
         // the file.
         for length in [100, 65_536] {
@@ -374,46 +286,39 @@ mod tests {
     }
 
     #[test]
-    fn recipients_are_read_in_both_forms_or_refused_with_a_reason() {
-        // The public key from the first example in the age documentation.
-        let text = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
-        let recipient: Recipient = text.parse().unwrap();
-        assert_eq!(recipient.to_string(), text);
-        let (_, raw) = bech32::decode(text).unwrap();
-        assert_eq!(STANDARD.encode(&raw).parse::<Recipient>().unwrap(), recipient);
-        assert_eq!(text.to_uppercase().parse::<Recipient>().unwrap(), recipient);
-
-        let mut typo = text.to_owned();
-        typo.replace_range(20..21, "q");
-        assert_eq!(typo.parse::<Recipient>(), Err(RecipientError::Checksum));
-        for wrong in ["", "age", "YWdl", "ssh-ed25519 AAAA", "AAAA"] {
-            assert_eq!(wrong.parse::<Recipient>(), Err(RecipientError::Malformed), "{wrong}");
-        }
-        let private = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX";
-        assert_eq!(private.parse::<Recipient>(), Err(RecipientError::Private));
-        for weak in [[0; 32], {
-            let mut one = [0; 32];
-            one[0] = 1;
-            one
-        }] {
-            assert_eq!(STANDARD.encode(weak).parse::<Recipient>(), Err(RecipientError::Weak));
+    fn a_labelled_file_names_its_cluster_for_both_kinds_of_key() {
+        let cluster = Some(ClusterId([7; 16]));
+        for ours in [Identities::generate(), Identities::generate_classic()] {
+            let writer = EncryptingWriter::start_labelled(&ours.recipients(), cluster, Vec::new());
+            let file = writer.unwrap().finish().unwrap();
+            assert_eq!(cluster_label(&mut &file[..]).unwrap(), cluster);
+            assert_eq!(opened(&ours, &file).unwrap(), b"");
         }
     }
 
     #[test]
-    fn identities_parse_without_leaking_secrets() {
-        let ours = Identities::generate();
-        let file = ours.to_file();
-        let again = Identities::parse(&format!("# created: today\r\n\n{}", *file)).unwrap();
-        assert_eq!(again.recipients(), ours.recipients());
-        let lower_case = Identities::parse(&file.to_lowercase()).unwrap();
-        assert_eq!(lower_case.recipients(), ours.recipients());
-        assert!(!format!("{ours:?}").contains("SECRET"));
-        let wrong = |file: &str| Identities::parse(file).unwrap_err();
-        assert_eq!(wrong("# nothing\n"), IdentityError::None);
-        let bad = format!("{}AGE-SECRET-KEY-1OOPS\n", *file);
-        assert_eq!(wrong(&bad), IdentityError::Line(3));
-        assert!(!wrong(&bad).to_string().contains("OOPS"));
-        assert_eq!(wrong("-----BEGIN AGE ENCRYPTED FILE-----"), IdentityError::Encrypted);
+    fn a_header_is_read_only_up_to_its_limits() {
+        let stanzas = format!("-> X25519 {0}\n{0}\n", "A".repeat(43)).repeat(2_000);
+        let many = format!("age-encryption.org/v1\n{stanzas}");
+        let ours = Identities::generate_classic();
+        for (start, filler) in
+            [("", 0), ("", b'\n'), ("age-encryption.org/v1\n-> ", b'a'), (&*many, 0)]
+        {
+            let mut endless = start.as_bytes().chain(io::repeat(filler)).take(u64::MAX);
+            let error = DecryptingReader::start(&ours, &mut endless).unwrap_err();
+            assert!(matches!(error, OpenError::NotABackup), "{error}");
+            assert!(u64::MAX - endless.limit() <= BUFFER_LEN as u64);
+        }
+    }
+
+    #[test]
+    fn the_largest_headers_are_read() {
+        let hybrid = (Identities::generate(), BACKUP_RECIPIENTS_MAX);
+        for (ours, count) in [hybrid, (Identities::generate_classic(), HEADER_RECIPIENTS_MAX)] {
+            let to = vec![ours.recipients().remove(0); count];
+            let writer =
+                EncryptingWriter::start_labelled(&to, Some(ClusterId([7; 16])), Vec::new());
+            assert_eq!(opened(&ours, &writer.unwrap().finish().unwrap()).unwrap(), b"");
+        }
     }
 }

@@ -250,7 +250,7 @@ node: {}
 cache: {}
 storage: {}
 
-# Backups. Set `interval`, `recipients` (public keys) and one destination:
+# Backups. Set `interval`, `recipients` (public keys, either all hybrid or all X25519) and one destination:
 # - `s3`, with `bucket`, `prefix`, `region`, `endpoint` and `caSecretName`. For credentials, set either `secretName`,
 #   or `role` and optionally `audience` and `authEndpoint`. See README.md. If the bucket's policy demands it, set
 #   `serverSideEncryption` and `kmsKeyId`. Neither that key nor a volume's key may come from this cluster.

@@ -347,6 +347,12 @@ pub(crate) fn s3_programs() -> Outcome<OsString> {
     path_with(&[rclone, seaweedfs()?.1])
 }
 
+/// Installs a version of age that has hybrid keys, which Debian's lacks. Returns the environment
+/// variable that names its program.
+pub(crate) fn hybrid_age() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("AGE_BIN", conda_packages("age", &["age=1.3"])?.join("age")))
+}
+
 /// Installs the S3 server SeaweedFS. Returns the environment variable that names its program.
 pub(crate) fn seaweedfs() -> Outcome<(&'static str, PathBuf)> {
     Ok(("WEED_BIN", conda_packages("seaweedfs", &["seaweedfs=4.18"])?.join("weed")))

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueHint};
-use crypto::backup::{Identities, Recipient};
+use crypto::backup::{Identities, Recipient, check_recipients};
 use crypto::sign::OperatorKey;
 use crypto::signed::{SignedStatement, TOMBSTONES};
 use indicatif::ProgressBar;
@@ -47,10 +47,17 @@ pub enum Command {
     /// and 1 if there is no result, for example because the disk is full.
     Drill(Drill),
     /// Create a key pair for backups, and print the public key
+    ///
+    /// The key is a hybrid post-quantum age key (ML-KEM-768 and X25519), whose public key is one
+    /// line of 1,959 characters.
     Keygen {
         /// The file for the private key; it must not exist
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         out: PathBuf,
+        /// Create an X25519 key, which Strongroom 0.5 and age before 1.3 can use, but which does not
+        /// resist a quantum computer
+        #[arg(long)]
+        classic: bool,
     },
     /// Write a signed list of all compromised, disabled and destroyed keys, so that `restore` does
     /// not make them usable again
@@ -63,9 +70,9 @@ pub struct Verify {
     /// A backup file, `-` for stdin, or a folder or `s3://BUCKET/PREFIX` with backups and increments
     #[arg(value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// A file with the private key that opens the backup
-    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub identity: PathBuf,
+    /// A file with the private key that opens the backup; repeatable
+    #[arg(long, short, value_name = "FILE", required = true, value_hint = ValueHint::FilePath)]
+    pub identity: Vec<PathBuf>,
     /// An existing directory for temporary files: the size of the backup, and twice that for a drill
     #[arg(long, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     pub scratch: Option<PathBuf>,
@@ -114,8 +121,8 @@ pub struct Drill {
 
 #[derive(Args, Debug)]
 struct CreateOptions {
-    /// A public key to encrypt for: `age1...`, or raw X25519 in base64; repeat it, or separate
-    /// several with commas
+    /// A public key to encrypt for: hybrid (`age1pq1...`), or X25519 (`age1...` or raw in base64);
+    /// repeat it, or separate several of one kind with commas
     #[arg(long = "recipient", short = 'r', value_name = "KEY")]
     recipients: Vec<String>,
     /// A file with public keys to encrypt for, one per line
@@ -147,7 +154,10 @@ pub struct Tombstones {
 pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), CliError> {
     match backup.command {
         None => take(backup.take, global).await,
-        Some(Command::Keygen { out }) => keygen(&out),
+        Some(Command::Keygen { out, classic: false }) => keygen(&out, &Identities::generate()),
+        Some(Command::Keygen { out, classic: true }) => {
+            keygen(&out, &Identities::generate_classic())
+        }
         Some(Command::Tombstones(tombstones)) => sign_tombstones(tombstones, global).await,
         Some(Command::Verify(_) | Command::Drill(_)) => {
             Err(CliError::local("this program cannot open a backup: use `strongroom`"))
@@ -202,21 +212,22 @@ fn recipients(options: &CreateOptions) -> Result<Vec<String>, CliError> {
         return Err(CliError::local("a backup needs --recipient or --recipients-file"));
     }
     let parse = |(location, text): (String, String)| {
-        let recipient: Recipient =
-            text.parse().map_err(|error| CliError::local(format_args!("{location}: {error}")))?;
-        Ok(recipient.to_string())
+        text.parse().map_err(|error| CliError::local(format_args!("{location}: {error}")))
     };
     let split = |(location, list): &(String, String)| -> Vec<_> {
         list.split(',').map(|text| (location.clone(), text.trim().to_owned())).collect()
     };
-    texts.iter().flat_map(split).map(parse).collect()
+    let parsed: Vec<Recipient> =
+        texts.iter().flat_map(split).map(parse).collect::<Result<_, _>>()?;
+    check_recipients(&parsed)
+        .map_err(|error| CliError::local(format_args!("recipients: {error}")))?;
+    Ok(parsed.iter().map(Recipient::to_string).collect())
 }
 
-fn keygen(out: &Path) -> Result<(), CliError> {
+fn keygen(out: &Path, identities: &Identities) -> Result<(), CliError> {
     if out.as_os_str() == STDIO_PATH {
         return Err(CliError::local("name a file for the private key with --out"));
     }
-    let identities = Identities::generate();
     // Never overwrite an existing file: it may hold the only key to a backup.
     let mut target = OutputTarget::create(out, 0o600)?;
     let written = target.write_all(identities.to_file().as_bytes());
@@ -301,10 +312,10 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("identity");
-        keygen(&out).unwrap();
+        keygen(&out, &Identities::generate()).unwrap();
         assert_eq!(fs::metadata(&out).unwrap().permissions().mode() & 0o777, 0o600);
         let identities = Identities::parse(&fs::read_to_string(&out).unwrap()).unwrap();
         assert_eq!(identities.recipients().len(), 1);
-        assert!(keygen(&out).is_err(), "an existing key file must not be overwritten");
+        assert!(keygen(&out, &identities).is_err(), "an existing key file must not be overwritten");
     }
 }

@@ -19,14 +19,19 @@ pub use self::vault_backup::{VaultBackup, VaultBackupError, VaultVersion};
 use super::ecdsa::Curve;
 
 /// The prefix of an age private key.
-pub const AGE_PREFIX: &str = "AGE-SECRET-KEY-1";
+pub const AGE_PREFIX: &str = "AGE-SECRET-KEY-";
 
-/// Decodes an age identity into its X25519 private key.
+/// Decodes an age identity into its private key. age's hybrid KEM is X-Wing.
 pub fn from_age(identity: &str) -> Result<DecodedKey, KeyFileError> {
-    let damaged = KeyFileError::Damaged("age identity");
-    let decoded = bech32::decode(identity).ok().filter(|_| identity.starts_with(AGE_PREFIX));
-    let seed = decoded.map(|(_, seed)| Zeroizing::new(seed));
-    seed.and_then(|seed| DecodedKey::from_seed(Algorithm::X25519, &seed, None)).ok_or(damaged)
+    let damaged = || KeyFileError::Damaged("age identity");
+    let (prefix, seed) = bech32::decode(identity).map_err(|_| damaged())?;
+    let seed = Zeroizing::new(seed);
+    let algorithm = match prefix.as_str().strip_prefix(AGE_PREFIX) {
+        Some("") => Algorithm::X25519,
+        Some("PQ-") => Algorithm::XWing,
+        _ => return Err(damaged()),
+    };
+    DecodedKey::from_seed(algorithm, &seed, None).ok_or_else(damaged)
 }
 
 /// Decodes a headerless key: an EC scalar, or an Ed25519 seed followed by its public key, as Go and

@@ -22,6 +22,13 @@ reasons at once.
 {{- if and .Values.backup (eq (empty (.Values.backup).volume) (empty (.Values.backup).s3)) -}}
 {{- $reasons = append $reasons "backup must have exactly one destination: backup.s3 or backup.volume" -}}
 {{- end -}}
+{{- $kinds := dict -}}
+{{- range (.Values.backup).recipients -}}
+{{- $_ := set $kinds (lower . | hasPrefix "age1pq1" | toString) true -}}
+{{- end -}}
+{{- if gt (len $kinds) 1 -}}
+{{- $reasons = append $reasons "backup.recipients must not mix hybrid post-quantum keys (age1pq1...) with X25519 keys: keep only one kind" -}}
+{{- end -}}
 {{- with (.Values.backup).s3 -}}
 {{- if eq (empty .secretName) (empty .role) -}}
 {{- $reasons = append $reasons "backup.s3 must have exactly one source of credentials: secretName or role" -}}

@@ -6,7 +6,7 @@ mod until;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use backup_store::{BackupFailure, BackupReader, Destination, LoadedBackup, Progress, Selection};
@@ -253,7 +253,16 @@ pub(super) fn scratch_file(dir: &Path) -> io::Result<File> {
     })
 }
 
-pub(super) fn identities(identity: &Path) -> Result<Identities, String> {
+/// Reads the private keys in all of `files`.
+pub(super) fn identities(files: &[PathBuf]) -> Result<Identities, String> {
+    let mut all = Identities::default();
+    for file in files {
+        all.append(&read_identity_file(file)?);
+    }
+    Ok(all)
+}
+
+fn read_identity_file(identity: &Path) -> Result<Identities, String> {
     let to_error =
         |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let secret = files::read(identity).map_err(|read_error| read_error.to_string())?;

@@ -4,7 +4,7 @@
 //! It uses no cluster or HSM and writes nothing. Each KEK is compared with its stored check value
 //! and discarded.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use backup_store::LoadedBackup;
@@ -28,9 +28,7 @@ struct BackupDrillReport {
 }
 
 pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
-    let Command::Drill(Drill { shares, backup: Some(backup), identity: Some(identity), cluster }) =
-        command
-    else {
+    let Command::Drill(Drill { shares, backup: Some(backup), identity, cluster }) = command else {
         return CliError::local("there is no backup to drill with").report();
     };
     let state = StateSelection { cluster, ..StateSelection::default() };
@@ -53,7 +51,7 @@ pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
 fn drill_backup(
     kit: &KitPrivateKey,
     file: &Path,
-    identity: &Path,
+    identity: &[PathBuf],
     state: StateSelection,
 ) -> Result<BackupDrillReport, CliError> {
     let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));

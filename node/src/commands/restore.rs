@@ -49,9 +49,10 @@ pub(crate) struct Restore {
     from: PathBuf,
     #[command(flatten)]
     state: StateSelection,
-    /// The private key that decrypts the backup (an age identity file)
-    #[arg(long, value_name = "F")]
-    identity: PathBuf,
+    /// The private key that decrypts the backup (an age identity file); repeat it to add the
+    /// earlier keys, which open older audit archives
+    #[arg(long, value_name = "F", required = true)]
+    identity: Vec<PathBuf>,
     /// The files with the secret shares of a recovery kit, as many as the kit requires;
     /// repeatable. Not needed if this node's HSM has the KEK, is itself a kit, or belonged to a
     /// member of the old cluster

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use backup_store::Destination;
-use crypto::backup::Recipient;
+use crypto::backup::{Recipient, check_recipients};
 use outbound::{BucketConfig, Proxy};
 
 use super::bucket;
@@ -59,6 +59,10 @@ pub(super) fn read<'a>(
             text.split(',').map(|key| key.trim().parse()).collect();
         parsed.map_err(|error| error.to_string().into())
     });
+    let recipients = recipients.map(|lists| lists.concat());
+    if let Some(Err(error)) = recipients.as_deref().map(check_recipients) {
+        reader.add_error(section.line(), format!("backup.recipients: {error}"));
+    }
     let audit = !section.has("audit") || reader.flag(&mut section, "audit");
     let continuous = !section.has("continuous") || reader.flag(&mut section, "continuous");
     reader.finish(section);
@@ -66,7 +70,7 @@ pub(super) fn read<'a>(
         interval: interval?,
         destination: destination?,
         keep,
-        recipients: recipients?.concat(),
+        recipients: recipients?,
         audit,
         continuous,
     })

@@ -235,10 +235,13 @@ fn bucket_replaces_the_folder_and_has_one_source_of_credentials() {
         assert!(bucket.proxy.is_some());
         assert_eq!(outbound::Bucket::new(*bucket).to_string(), "s3://b/kms");
     }
+    let hybrid = crypto::backup::Identities::generate().recipients().remove(0);
     assert!(parse(&file).continuous);
     assert!(!parse(&file.replace("[backup]", "[backup]\ncontinuous = false")).continuous);
     for (text, expected) in [
         (file.replace("[backup]", "[backup]\nfolder = '/b'"), "not both"),
+        (file.replace(key, &format!("{key}', '{hybrid}")), "must not be mixed"),
+        (file.replace(key, &hybrid.short()), "must have 1959 characters"),
         (file.replace("region = 'r'", ""), "backup.s3.region is missing"),
         (file.replace("'b'", "'s3://b'"), "backup.s3.bucket must be a name"),
         (file.replace("/kms/", "a/../b"), "backup.s3.prefix must be a path"),

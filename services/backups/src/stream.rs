@@ -10,7 +10,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crypto::backup::{EncryptingWriter, Recipient};
+use crypto::backup::{EncryptingWriter, Recipient, RecipientListError, check_recipients};
 use model::{BackupKind, BackupRecord};
 use model_types::limits::{BACKUP_FILE_NAME_MAX, BACKUP_RECIPIENTS_MAX};
 use model_types::text::is_plain_line;
@@ -91,8 +91,8 @@ impl BackupService {
         Ok(())
     }
 
-    /// Starts a backup encrypted to `recipients`, which are age keys (`age1...`) or raw X25519 keys
-    /// in base64. `file` is the name under which the caller will store it.
+    /// Starts a backup encrypted to `recipients`, which are all hybrid or all classic age keys.
+    /// `file` is the name under which the caller will store it.
     pub async fn stream(
         &self,
         context: &RequestContext,
@@ -190,21 +190,19 @@ fn parse_file_name(name: &str) -> Result<String, Error> {
 }
 
 fn parse_recipients(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
-    if recipients.is_empty() || recipients.len() > BACKUP_RECIPIENTS_MAX {
-        return Err(Error::Invalid(
-            format!(
-                "`recipients`: expected 1 to {BACKUP_RECIPIENTS_MAX}, got {}",
-                recipients.len()
-            )
-            .into(),
-        ));
+    let invalid_list = |error| Error::Invalid(format!("`recipients`: {error}").into());
+    // Count first, because checking each key takes a scalar multiplication.
+    if recipients.len() > BACKUP_RECIPIENTS_MAX {
+        return Err(invalid_list(RecipientListError::Count(recipients.len())));
     }
     let parse = |(at, text): (usize, &String)| {
         text.trim()
             .parse()
             .map_err(|error| Error::Invalid(format!("`recipients[{at}]`: {error}").into()))
     };
-    recipients.iter().enumerate().map(parse).collect()
+    let parsed = recipients.iter().enumerate().map(parse).collect::<Result<Vec<_>, _>>()?;
+    check_recipients(&parsed).map_err(invalid_list)?;
+    Ok(parsed)
 }
 
 /// A writer that sends its data over a channel in chunks, blocking while the receiver is behind.

@@ -256,6 +256,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| packages(&[("strace", "strace")]),
     },
     Requirement { name: "age", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::AGE]) },
+    Requirement {
+        name: "hybrid-age",
+        lowest_tier: Tier::Gate,
+        provide: |_| Ok(variables([tools::hybrid_age()?])),
+    },
     Requirement { name: "curl", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::CURL]) },
     Requirement { name: "jq", lowest_tier: Tier::Gate, provide: |_| packages(&[tools::JQ]) },
     Requirement {

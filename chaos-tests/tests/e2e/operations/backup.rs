@@ -201,8 +201,8 @@ async fn the_age_tool_decrypts_a_backup() {
     load.end().await;
     let identity = cluster.folder().join("identity");
     let file = cluster.folder().join("backup.age");
-    let recipient =
-        stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
+    let keygen = ["backup", "keygen", "--classic", "--out", text(&identity)];
+    let recipient = stdout_text(&strongroom(&cluster, 0, &keygen));
     let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
     stdout_text(&strongroom(&cluster, 0, &take));
 

@@ -41,7 +41,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "backup drill",
         &[
-            "strongroom backup drill cluster.age --identity backup.key --share share-1 --share share-2 --record",
+            "strongroom backup drill s3://kms-backups/production --identity backup.key --share share-1 --share share-2 --record",
         ],
     ),
     ("doctor", &["strongroom doctor", "strongroom doctor -o json"]),
@@ -325,8 +325,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "backup",
         &[
-            "strongroom backup keygen --out backup.key",
-            "strongroom backup --recipients-file recipients --out strongroom.backup",
+            "strongroom backup keygen --out backup.key > backup.pub",
+            "strongroom backup --recipients-file backup.pub --out strongroom.backup",
             "strongroom backup verify strongroom.backup --identity backup.key",
         ],
     ),

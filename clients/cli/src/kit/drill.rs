@@ -23,9 +23,9 @@ pub struct Drill {
     /// Test with this backup file, folder or bucket in place of the cluster
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "identity")]
     pub backup: Option<PathBuf>,
-    /// A file with the private key that opens the backup
+    /// A file with the private key that opens the backup; repeatable
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "backup")]
-    pub identity: Option<PathBuf>,
+    pub identity: Vec<PathBuf>,
     /// The cluster whose backups to use, if the folder or bucket has those of several
     #[arg(long, value_name = "ID", value_parser = crate::backup::cluster_id, requires = "backup")]
     pub cluster: Option<model_types::ClusterId>,

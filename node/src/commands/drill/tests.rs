@@ -9,6 +9,7 @@ use model_types::NodeId;
 use raft_store::backup::BackupRecords;
 
 use super::*;
+use crate::commands::backup_source::load;
 
 const RELEASED: &str = "../chaos-tests/tests/released/stored/8cabff0/embedded-clean.tar.xz";
 
@@ -92,7 +93,7 @@ fn released_backup() -> (LoadedBackup, KitPrivateKey) {
     let beside = folder.path().join("embedded-clean/beside");
     let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
     let file = beside.join("whole.backup");
-    let identity = beside.join("second.key");
+    let identity = vec![beside.join("second.key")];
     let state = cli::backup::StateSelection::default();
     let (backup, _) =
         load(&cli::backup::Verify { file, identity, scratch: None, state }, Purpose::Verify)

@@ -201,7 +201,10 @@ fn backup_recipients(
         let text = folder::read(&folder.recipients())?;
         Ok((files::entries(&text).map(|(_, entry)| entry.to_owned()).collect(), None))
     } else if key_file.exists() {
-        Ok((public(&identities(&key_file).map_err(CliError::local)?), None))
+        // After a replacement, the file may still have the classic key, which opens older backups.
+        let all = identities(std::slice::from_ref(&key_file)).map_err(CliError::local)?;
+        let has_hybrid = all.recipients().iter().any(Recipient::is_hybrid);
+        Ok((public(&all.select(&|key| key.is_hybrid() == has_hybrid)), None))
     } else if is_new_cluster {
         let key = Identities::generate();
         Ok((public(&key), Some(key)))

@@ -29,7 +29,7 @@ async fn commands_accept_or_explain_everyday_input() {
     a_leaked_token_is_revoked_by_its_text(&fixture, &root).await;
     a_forbid_covers_keys_and_versions(&fixture).await;
 
-    fixture.run("backup keygen --out identity", 0).await;
+    fixture.run("backup keygen --classic --out identity", 0).await;
     fixture.run("key import age identity --new-version", 2).await;
     fixture.prints("key import age identity", "x25519").await;
     fixture.write("secret", "\u{feff}a secret of a webhook");

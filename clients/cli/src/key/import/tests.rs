@@ -109,6 +109,18 @@ fn an_rsa_key_is_read_directly_or_after_the_suggested_command() {
 }
 
 #[test]
+fn a_hybrid_age_identity_is_an_x_wing_key() {
+    let identities = crypto::backup::Identities::generate();
+    let imported = public_key(identities.to_file().as_bytes());
+    let recipient = identities.recipients()[0].to_string();
+    // Bech32 has five bits in each character.
+    let alphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
+    let digits = recipient["age1pq1".len()..].chars().take(16);
+    let start = digits.fold(0, |bits, digit| bits << 5 | alphabet.find(digit).unwrap() as u128);
+    assert_eq!(imported.raw()[..10], start.to_be_bytes()[6..]);
+}
+
+#[test]
 fn ssh_and_age_keys_keep_their_public_key() {
     let folder = Folder::new();
     let ssh = public_key(&folder.run("ssh-keygen -q -t ed25519 -N '' -f k; cat k"));
