@@ -32,6 +32,7 @@ pub mod testing;
 mod tests;
 
 pub use backup_service::BackupStream;
+pub use backup_service::render_target;
 pub use backup_store::messages::BackupView;
 pub use certificate_service::{
     AcmeObject, AcmeResource, CertificateOrder, Jws, JwsError, RenewalWindow, SubjectKey,

@@ -173,7 +173,7 @@ fn for_other_field(schema: &str, field: &str) -> Option<Value> {
         }
         (_, "profile") => json!("enforced"),
         (_, "value") => json!("2c26b46b68ffc68ff99b453c1d304134"),
-        ("MakeBackup", "recipients") => {
+        ("MakeBackup" | "BackupTarget", "recipients") => {
             json!(["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"])
         }
         ("Problem", "type") => json!("/problems/wrong-state"),

@@ -7,9 +7,9 @@ use model::KekPolicy;
 use model_types::limits::{
     AAD_MAX, ALIAS_NAME_MAX, ATTRIBUTE_NAME_MAX, ATTRIBUTES_BYTES_MAX, ATTRIBUTES_MAX,
     BACKUP_FILE_NAME_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX,
-    DRILL_FAILURE_MAX, GRANT_NAME_MAX, GRANT_PAIRS_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
-    JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, KEY_TAGS_MAX, LABEL_MAX, LABELS_MAX,
-    MIGRATED_VERSIONS_MAX, NAMESPACE_POLICIES_MAX, OPERATOR_REASON_MAX, PAGE_SIZE_MAX,
+    DRILL_FAILURE_MAX, DRILL_TARGET_TEXT_MAX, GRANT_NAME_MAX, GRANT_PAIRS_MAX, GROUPS_MAX,
+    ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, KEY_TAGS_MAX, LABEL_MAX,
+    LABELS_MAX, MIGRATED_VERSIONS_MAX, NAMESPACE_POLICIES_MAX, OPERATOR_REASON_MAX, PAGE_SIZE_MAX,
     PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX,
     ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX, SUBJECT_MAX, SUBJECT_NAME_MAX,
     TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, TOKEN_OBJECT_MAX, WITNESSES_MAX,
@@ -196,6 +196,10 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateJoinToken", "auto_approve") => json!({"not": {"const": true}}),
         ("DrillResult", "state_digest") => json!({"pattern": LONG_ID}),
         ("DrillResult", "failure") => line(1, DRILL_FAILURE_MAX),
+        ("BackupTarget", "destination" | "endpoint") => line(0, DRILL_TARGET_TEXT_MAX),
+        ("BackupTarget", "recipients") => {
+            json!({"maxItems": BACKUP_RECIPIENTS_MAX, "items": {"type": "string", "maxLength": DRILL_TARGET_TEXT_MAX}})
+        }
         ("MakeBackup", "recipients") => json!({"minItems": 1, "maxItems": BACKUP_RECIPIENTS_MAX}),
         (
             "Encrypt" | "Decrypt" | "Reencrypt" | "DataKeyRequest" | "RawEncrypt" | "RawDecrypt",

@@ -42,8 +42,8 @@ pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
 pub use audit::sink::{CreateSink, Sinks, UpdateSink};
 pub use audit::witness::*;
 pub use cluster::backup::{
-    BackupStatus, ContinuousBackup, ForeignBackups, MakeBackup, Tombstone, TombstoneList,
-    TombstoneMaterial, TombstoneState, Tombstones,
+    BackupStatus, BackupTargetNodes, ContinuousBackup, ForeignBackups, MakeBackup, Tombstone,
+    TombstoneList, TombstoneMaterial, TombstoneState, Tombstones,
 };
 pub use cluster::bootstrap::{Installation, InstallationGrant};
 pub use cluster::ca::{ClusterCa, RotateCa};
@@ -111,10 +111,10 @@ pub use values::certificates::*;
 pub use values::report::{ReportPeriod, ReportProgress};
 pub use values::{
     AccessRecord, ActionCount, Activity, ActivityQuery, ApprovalRule, Approvers, AuditAnchor,
-    AuditEntry, AuditKey, Bytes64, Drill, DrillResult, Exemption, Finding, Findings, JSON_LINES,
-    KekProtection, KeyRisk, LoginMethod, MinuteStatistics, NamespaceState, NotBase64, Patch,
-    PutApprovalRule, SecretBase64, SecretText, Severity, SinkKind, Span, SpanError, Statistics,
-    SyslogFraming, Time, TimeError, TokenKind, TokenParent, VaultText, Word,
+    AuditEntry, AuditKey, BackupTarget, Bytes64, Drill, DrillResult, Exemption, Finding, Findings,
+    JSON_LINES, KekProtection, KeyRisk, LoginMethod, MinuteStatistics, NamespaceState, NotBase64,
+    Patch, PutApprovalRule, SecretBase64, SecretText, Severity, SinkKind, Span, SpanError,
+    Statistics, SyslogFraming, Time, TimeError, TokenKind, TokenParent, VaultText, Word,
 };
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.

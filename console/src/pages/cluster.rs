@@ -198,6 +198,12 @@ fn facts(context: &Context, status: &ClusterStatus) -> Markup {
             @if let Some(chain) = status.backups.as_ref().and_then(|backups| backups.continuous.as_ref()) {
                 div { dt { "Continuous backup" } dd { (chain.describe()) } }
             }
+            @for group in status.backups.iter().flat_map(|backups| &backups.targets) {
+                div {
+                    dt { "Backup recipients on " (count(group.nodes.len() as u64, "node")) }
+                    @for recipient in &group.target.recipients { dd { code { (recipient) } } }
+                }
+            }
             div { dt { "Recovery kits" } dd { (status.recovery_kits.len()) } }
             @if let Some(copies) = status.audit_copies { div { dt { "Complete copies of the audit log" } dd { (copies) } } }
             div { dt { "State format" } dd { (status.format) } }

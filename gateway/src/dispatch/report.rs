@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use audit_service::AuditReader;
+use backup_store::messages::BackupView;
 use evidence_service::{ReportHashes, ReportOutput, ReportPart};
 use model::Key;
 use model_types::{Action, KeyName, Namespace};
@@ -33,12 +34,12 @@ impl Dispatcher<Services> {
         request: &AdmittedRequest,
         reader: AuditReader,
         period: ReportPeriod,
-        cluster: ReportCluster,
+        mut cluster: ReportCluster,
+        backups: Option<&BackupView>,
     ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
         request.check_action(Action::RecordReport)?;
         let writer = self.node().report_writer(reader);
-        let last_drill = self.node().backups.last_drill()?;
-        let cluster = ReportCluster { last_drill, ..cluster };
+        self.node().backups.report_drills(&mut cluster, backups)?;
         let (output, parts) = writer.begin_report(period)?;
         let dispatcher = self.clone();
         let request = RequestMetadata::clone(request);

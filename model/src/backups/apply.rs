@@ -2,7 +2,7 @@
 
 use super::change::BackupChange;
 use super::continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
-use super::state::{BackupRecord, Drill};
+use super::state::{BackupRecord, Drill, TargetDrill};
 use super::view;
 use crate::KitChange;
 use crate::machine::records::{FULL_SCAN_LIMIT, range};
@@ -19,6 +19,13 @@ impl ApplyContext<'_> {
                 let drill = Drill { at: self.now, result: (**result).clone() };
                 self.draft.put(vec![tables::LAST_DRILL], &drill);
                 Ok(Receipt::Drill(Box::new(drill)))
+            }
+            BackupChange::RecordTargetDrill(change) => {
+                let drill = Drill { at: self.now, result: change.result.clone() };
+                let record = TargetDrill { drill, target: change.target.clone() };
+                self.draft.put(vec![tables::LAST_DRILL], &record.drill);
+                self.draft.put(vec![tables::TARGET_DRILL], &record);
+                Ok(Receipt::Drill(Box::new(record.drill)))
             }
         }
     }

@@ -4,7 +4,7 @@ use model_types::{ClusterId, KitId};
 use serde::{Deserialize, Serialize};
 
 use super::continuous::{ChainHead, ChainRecord, IncrementSecret};
-use super::state::{BackupRecord, Drill};
+use super::state::{BackupRecord, BackupTarget, Drill};
 use crate::machine::changes;
 use crate::machine::details::{Details, list, text};
 
@@ -16,6 +16,7 @@ changes! {
         BeginContinuousBackup -> (), since 7, reserve false, text false, sensitive [];
         RecordBackupChain -> (), since 7, reserve false, text true, sensitive [];
         RecordBackupProgress -> (), since 7, reserve true, text false, sensitive [];
+        RecordTargetDrill -> Drill, since 8, reserve false, text true, sensitive [];
     }
 }
 
@@ -50,9 +51,30 @@ pub struct RecordDrill {
     pub failure: Option<String>,
 }
 
+/// Replaces the last drill's record, and that of the last drill of the nodes' own backups.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RecordTargetDrill {
+    pub result: RecordDrill,
+    pub target: BackupTarget,
+}
+
 impl RecordDrill {
     pub fn has_passed(&self) -> bool {
         self.failure.is_none() && self.failed_versions == 0
+    }
+
+    fn details(&self) -> Details {
+        vec![
+            ("result", text(if self.has_passed() { "passed" } else { "failed" })),
+            ("cluster", text(self.cluster)),
+            ("index", text(self.index)),
+            ("state_digest", text(hex::encode(self.state_digest))),
+            ("kit", self.kit.and_then(text)),
+            ("keys", text(self.keys)),
+            ("versions", text(self.versions)),
+            ("failed_versions", text(self.failed_versions)),
+            ("failure", self.failure.clone()),
+        ]
     }
 }
 
@@ -81,17 +103,13 @@ impl BackupChange {
                 ("name", text(&change.0.node_name)),
                 ("folder", text(&change.0.folder)),
             ],
-            Self::RecordDrill(drill) => vec![
-                ("result", text(if drill.has_passed() { "passed" } else { "failed" })),
-                ("cluster", text(drill.cluster)),
-                ("index", text(drill.index)),
-                ("state_digest", text(hex::encode(drill.state_digest))),
-                ("kit", drill.kit.and_then(text)),
-                ("keys", text(drill.keys)),
-                ("versions", text(drill.versions)),
-                ("failed_versions", text(drill.failed_versions)),
-                ("failure", drill.failure.clone()),
-            ],
+            Self::RecordDrill(drill) => drill.details(),
+            Self::RecordTargetDrill(change) => {
+                let mut details = change.result.details();
+                details.push(("destination", text(&change.target.destination)));
+                details.push(("recipients", list(&change.target.recipients)));
+                details
+            }
         }
     }
 }

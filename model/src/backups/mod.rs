@@ -13,8 +13,8 @@ pub(crate) mod view;
 
 pub use change::{
     BackupChange, BeginContinuousBackup, RecordBackup, RecordBackupChain, RecordBackupProgress,
-    RecordDrill,
+    RecordDrill, RecordTargetDrill,
 };
 pub use continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
 pub use pending::LINEAGE_KEY_NAME;
-pub use state::{BackupContents, BackupKind, BackupRecord, Drill};
+pub use state::{BackupContents, BackupKind, BackupRecord, BackupTarget, Drill, TargetDrill};

@@ -1,5 +1,7 @@
 //! The records of a backup and of a restore drill.
 
+use std::collections::BTreeSet;
+
 use model_types::{ClusterId, KitId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,31 @@ pub struct BackupContents {
 pub struct Drill {
     pub at: Time,
     pub result: RecordDrill,
+}
+
+/// Where a node stores its backups, and which keys open them.
+#[derive(Clone, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct BackupTarget {
+    /// A folder, or `s3://BUCKET/PREFIX`.
+    pub destination: String,
+    /// The bucket's server, if one is configured.
+    pub endpoint: Option<String>,
+    /// The short forms of the public keys.
+    pub recipients: BTreeSet<String>,
+}
+
+/// A drill of the backups that the nodes store.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct TargetDrill {
+    pub drill: Drill,
+    pub target: BackupTarget,
+}
+
+impl BackupTarget {
+    /// Whether every recipient is a hybrid post-quantum key.
+    pub fn is_hybrid(&self) -> bool {
+        self.recipients.iter().all(|recipient| recipient.starts_with("age1pq1"))
+    }
 }
 
 impl BackupRecord {

@@ -7,8 +7,8 @@ pub use super::before_use::{
 };
 use super::continuous::{BackupProgress, ChainRecord, IncrementSecret};
 pub use super::pending::{is_released_through, key_after_release, key_awaits_backup};
-use super::state::{BackupRecord, Drill};
-use crate::machine::records::{range, read};
+use super::state::{BackupRecord, Drill, TargetDrill};
+use crate::machine::records::{FULL_SCAN_LIMIT, range, read};
 use crate::machine::tables::{self, record_key};
 use crate::machine::{Records, StateReadError};
 use crate::{cluster, kek, kits};
@@ -48,6 +48,16 @@ pub fn newest_backup(records: &dyn Records) -> Result<Option<BackupRecord>, Stat
 
 pub fn last_drill(records: &dyn Records) -> Result<Option<Drill>, StateReadError> {
     read(records, &[tables::LAST_DRILL])
+}
+
+/// Returns the last drill of the backups that the nodes store.
+pub fn last_target_drill(records: &dyn Records) -> Result<Option<TargetDrill>, StateReadError> {
+    read(records, &[tables::TARGET_DRILL])
+}
+
+/// Returns the known backups that end at this log index.
+pub fn backups_at(records: &dyn Records, index: u64) -> Result<Vec<BackupRecord>, StateReadError> {
+    range(records, &record_key(tables::BACKUP, &[&index.to_be_bytes()]), None, FULL_SCAN_LIMIT)
 }
 
 /// Returns the recovery kits that can each restore this state: those that can recover the active

@@ -228,4 +228,5 @@ stored! {
     Ca::CaChange::CreateLinkedCa,
     Ca::CaChange::RollOverLinkedCa,
     Kek::KekChange::ProposeTwiceEscrowedEpoch,
+    Backup::BackupChange::RecordTargetDrill,
 }

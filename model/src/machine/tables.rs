@@ -151,6 +151,7 @@ pub(crate) const COMBINED_USAGE: u8 = 141;
 pub(crate) const KEY_LINK: u8 = 142;
 pub(crate) const PUBLIC_KEY_HASH: u8 = 143;
 pub(crate) const SECOND_ESCROW: u8 = 144;
+pub(crate) const TARGET_DRILL: u8 = 145;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

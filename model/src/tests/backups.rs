@@ -22,9 +22,8 @@ fn backup(replica: &Replica, index: u64, kind: BackupKind) -> BackupRecord {
     }
 }
 
-pub(super) fn history() -> (Replica, Vec<Command>) {
-    let mut replica = audited();
-    let drill = RecordDrill {
+fn drill() -> RecordDrill {
+    RecordDrill {
         cluster: ClusterId(id(1)),
         index: 2,
         state_digest: [0xab; 32],
@@ -33,14 +32,33 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
         versions: 5,
         failed_versions: 1,
         failure: Some("one version is damaged".into()),
+    }
+}
+
+/// Records a drill of a bucket, for the golden files.
+pub(super) fn target_drill_history() -> (Replica, Vec<Command>) {
+    let mut replica = audited();
+    replica.expect_ok(SwitchFormat { to: FORMAT_8 });
+    replica.expect_ok(BeginAccess { minting: Minting::Open });
+    let target = BackupTarget {
+        destination: "s3://kms/production".into(),
+        endpoint: Some("https://s3.example".into()),
+        recipients: ["age1a".into(), "age1b".into()].into(),
     };
+    let command = replica.command(RecordTargetDrill { result: drill(), target });
+    replica.run(&command).unwrap();
+    (replica, vec![command])
+}
+
+pub(super) fn history() -> (Replica, Vec<Command>) {
+    let mut replica = audited();
     let changes: [Change; _] = [
         SwitchFormat { to: 6 }.into(),
         BeginAccess { minting: Minting::Open }.into(),
         RecordBackup(backup(&replica, 1, Scheduled)).into(),
         RecordBackup(backup(&replica, 2, StartedDownload)).into(),
         RecordBackup(backup(&replica, 2, Download)).into(),
-        drill.into(),
+        drill().into(),
     ];
     let commands = changes.map(|change| {
         let command = replica.command(change);

@@ -199,6 +199,7 @@ record_types! {
     142 => crate::KeyLink,
     143 => Time,
     144 => Vec<u8>,
+    145 => crate::TargetDrill,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -488,6 +489,12 @@ fn continuous_backup_matches_golden_files() {
 fn linked_keys_match_golden_files() {
     let files = ["commands-linked.txt", "leaves-linked.txt", "records-linked.txt"];
     compare_audited(super::linked::history(), files);
+}
+
+#[test]
+fn a_drill_of_the_target_matches_golden_files() {
+    let files = ["commands-drills.txt", "leaves-drills.txt", "records-drills.txt"];
+    compare_audited(super::backups::target_drill_history(), files);
 }
 
 #[test]

@@ -72,6 +72,8 @@ pub const TOKEN_OBJECT_MAX: usize = 256;
 pub const BACKUP_FILE_NAME_MAX: usize = 255;
 /// The maximum length in bytes of the reason why a restore drill failed.
 pub const DRILL_FAILURE_MAX: usize = 256;
+/// The maximum length in bytes of the destination, the endpoint and each recipient in a drill's record.
+pub const DRILL_TARGET_TEXT_MAX: usize = 1024;
 /// The maximum number of audit sinks.
 pub const SINKS_MAX: usize = 16;
 /// The maximum number of audit log witnesses.

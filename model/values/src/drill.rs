@@ -29,6 +29,23 @@ pub struct DrillResult {
     /// Why the drill failed, in one line. The audit log records it as plain text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// The entry of the cluster status that the drill tested. Give it only if the drill read the newest
+    /// backup from that destination, with the private key of one of those recipients. Needs state format 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<BackupTarget>,
+}
+
+/// Where a node stores its backups, and which keys open them.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BackupTarget {
+    /// A folder, or `s3://BUCKET/PREFIX`.
+    pub destination: String,
+    /// The bucket's server, if one is configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// The public keys. A hybrid key is shortened to its start and its end, with `...` between them.
+    pub recipients: Vec<String>,
 }
 
 /// A recorded restore drill.

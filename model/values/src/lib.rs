@@ -38,7 +38,7 @@ pub use approval_context::{ApprovalKeyUse, ApprovalParameter, RecentKeyUse, Rece
 pub use approval_rule::{ApprovalRule, Approvers, Exemption, PutApprovalRule};
 pub use audit_entry::{AuditAnchor, AuditEntry, AuditKey, JSON_LINES};
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
-pub use drill::{Drill, DrillResult};
+pub use drill::{BackupTarget, Drill, DrillResult};
 pub use enums::{LoginMethod, NamespaceState, SinkKind, SyslogFraming, TokenKind, TokenParent};
 pub use finding::{Finding, Findings, Severity};
 pub use grant::{CreateGrant, Grant, GrantConstraints};

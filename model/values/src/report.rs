@@ -205,6 +205,8 @@ pub struct ReportCluster {
     pub continuous_backup: Option<ReportContinuousBackup>,
     /// The last recorded restore drill, also if it is outside the period.
     pub last_drill: Option<crate::Drill>,
+    /// Why the cluster needs a new drill, or `None` if a drill vouches for its present backups.
+    pub drill_needed: Option<String>,
 }
 
 /// How far the full backups and their increments are complete.

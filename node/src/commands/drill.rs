@@ -4,6 +4,7 @@
 //! Only `--record` contacts the cluster.
 
 mod staleness;
+mod target;
 mod temporary_node;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use self::staleness::{LiveBackup, Staleness};
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
-use super::backup_source::{Coverage, Purpose, load};
+use super::backup_source::{self, Coverage, Purpose};
 use super::key_counts::describe_linked;
 use super::kits::check_kit;
 use crate::logging::print_stderr;
@@ -60,22 +61,28 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     }
     let client = options.record.then(|| global.client()).transpose()?;
     let kit = cli::kit::combine(&options.shares)?;
+    let identities =
+        backup_source::identities(&options.backup.identity).map_err(CliError::local)?;
+    let source = &options.backup.file;
+    let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
     // Ask first, because the cluster goes on storing changes while the drill runs.
     let live = match &client {
-        Some(client) => client.cluster().await.map(LiveBackup::from_status).map(Some),
+        Some(client) => client.cluster().await.map(Some),
         None => Ok(None),
     };
     print_stderr("[1/4] decrypting and verifying the backup");
     let live_cluster = live.iter().flatten().find_map(LiveBackup::cluster);
     let purpose = live_cluster.map_or(Purpose::Verify, Purpose::DrillLive);
-    let loaded = tokio::task::block_in_place(|| load(&options.backup, purpose));
+    let scratch_file = || backup_source::scratch_file(&scratch);
+    let loaded = tokio::task::block_in_place(|| {
+        backup_source::read(source, &identities, state, purpose, &scratch_file)
+    });
 
     // No file has had a name so far, so a signal could simply end the process.
     let stop = catch_signals().map_err(CliError::local)?;
     let mut report = match loaded {
         Ok((backup, coverage)) => {
             coverage.print_warnings();
-            let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
             let stop = stop.clone();
             let rehearsal =
                 tokio::task::spawn_blocking(move || rehearse(&backup, &kit, &scratch, &stop));
@@ -91,14 +98,17 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
     if let Ok(Some(live)) = &live
         && report.passed
     {
-        report.compare_with(live, &options.backup.file);
+        report.compare_with(&LiveBackup::from_status(live.clone()), source);
     }
     let shown = global.show(&report, |report| facts(report.facts()));
     if let Some(client) = client {
         let record = async {
             // Without the comparison, an abandoned destination could be recorded as passed.
-            live?;
+            let live = live?;
             let mut result = report.to_record();
+            result.target = live.and_then(|live| {
+                tokio::task::block_in_place(|| target::tested(&report, &live, source, &identities))
+            });
             // A damaged backup does not tell which cluster made it, so it counts as this one's.
             if !report.is_backup_identified() {
                 let status = client.cluster().await?;
@@ -199,11 +209,6 @@ impl DrillReport {
     fn compare_with(&mut self, live: &LiveBackup, source: &Path) {
         let Some(coverage) = &self.coverage else { return };
         if coverage.full_backup.is_none() {
-            if let Some(destination) = &live.destination {
-                print_stderr(format_args!(
-                    "note: a drill of one file does not test the increments: also drill {destination}"
-                ));
-            }
             return;
         }
         let is_destination = live.is_destination(source);
@@ -260,6 +265,7 @@ impl DrillReport {
             versions: self.results.versions,
             failed_versions: self.results.failed_versions,
             failure: self.failure.as_deref().map(shorten),
+            target: None,
         }
     }
 }

@@ -1,11 +1,14 @@
 //! Records the result of a restore drill, which an operator ran away from the cluster.
 
-use model::{RecordDrill, view};
-use model_types::limits::DRILL_FAILURE_MAX;
+use backup_store::Drills;
+use backup_store::messages::BackupView;
+use model::{RecordDrill, RecordTargetDrill, view};
+use model_types::limits::{BACKUP_RECIPIENTS_MAX, DRILL_FAILURE_MAX, DRILL_TARGET_TEXT_MAX};
 use model_types::text::is_plain_line;
 use model_types::{ClusterId, KitId, Lineage};
 use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
-use values::{Drill, DrillResult};
+use values::report::ReportCluster;
+use values::{BackupTarget, Drill, DrillResult};
 
 use crate::stream::BackupService;
 
@@ -14,19 +17,64 @@ impl BackupService {
     pub async fn record_drill(
         &self,
         context: &mut RequestContext,
-        result: &DrillResult,
+        reported: &DrillResult,
     ) -> Result<ChangeResponse<Drill>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        let requests = &self.handles.requests;
+        let permit = requests.authorize::<ChangeCluster>(context).await?;
         let lineage = self.handles.local.lineage();
-        let done = self.handles.requests.commit(context, permit, parse(result, lineage)?).await?;
-        Ok(done.map(|drill| render(drill, lineage)))
+        let result = parse(reported, lineage)?;
+        let done = match reported.target.as_ref().map(parse_target).transpose()? {
+            Some(target) => {
+                requests.commit(context, permit, RecordTargetDrill { result, target }).await?
+            }
+            None => requests.commit(context, permit, result).await?,
+        };
+        Ok(done.map(|drill| render(drill, reported.target.clone(), lineage)))
     }
 
-    /// Returns the last drill in this node's state. The caller must be authorized already.
-    pub fn last_drill(&self) -> Result<Option<Drill>, Error> {
-        let drill = self.handles.local.read(|view| view::last_drill(view))?;
-        Ok(drill.map(|drill| render(drill, self.handles.local.lineage())))
+    /// Adds the drills in this node's state to a report. The caller must be authorized already.
+    pub fn report_drills(
+        &self,
+        report: &mut ReportCluster,
+        backups: Option<&BackupView>,
+    ) -> Result<(), Error> {
+        let local = &self.handles.local;
+        let drills = local.read(|view| Drills::read(view, backups, local.now()))?;
+        let recorded = drills.last.iter().chain(drills.last_of_target.iter().map(|of| &of.drill));
+        let mut kits = Vec::new();
+        for id in recorded.filter_map(|drill| drill.result.kit) {
+            kits.extend(local.read(|view| view::kit(view, id))?.map(|_| id));
+        }
+        report.drill_needed = drills.check(&kits).err().map(|gap| gap.to_string());
+        let tested = drills.last_of_target.filter(|of| Some(&of.drill) == drills.last.as_ref());
+        let target = tested.map(|tested| render_target(tested.target));
+        report.last_drill = drills.last.map(|drill| render(drill, target, local.lineage()));
+        Ok(())
     }
+}
+
+/// Converts a target to its form in the API.
+pub fn render_target(target: model::BackupTarget) -> BackupTarget {
+    let model::BackupTarget { destination, endpoint, recipients } = target;
+    BackupTarget { destination, endpoint, recipients: recipients.into_iter().collect() }
+}
+
+fn parse_target(target: &BackupTarget) -> Result<model::BackupTarget, Error> {
+    let BackupTarget { destination, endpoint, recipients } = target;
+    let mut texts = recipients.iter().chain(endpoint).chain([destination]);
+    let is_valid = |text: &String| text.len() <= DRILL_TARGET_TEXT_MAX && is_plain_line(text);
+    if recipients.len() > BACKUP_RECIPIENTS_MAX || !texts.all(is_valid) {
+        let message = format!(
+            "`target` must have at most {BACKUP_RECIPIENTS_MAX} recipients, and each text must be one \
+             line of at most {DRILL_TARGET_TEXT_MAX} bytes: copy it from the cluster's status"
+        );
+        return Err(Error::invalid_field("target", message));
+    }
+    Ok(model::BackupTarget {
+        destination: destination.clone(),
+        endpoint: endpoint.clone(),
+        recipients: recipients.iter().cloned().collect(),
+    })
 }
 
 fn parse(result: &DrillResult, lineage: Lineage) -> Result<RecordDrill, Error> {
@@ -58,7 +106,8 @@ fn parse(result: &DrillResult, lineage: Lineage) -> Result<RecordDrill, Error> {
     Ok(RecordDrill { cluster, index, state_digest, kit, keys, versions, failed_versions, failure })
 }
 
-fn render(model::Drill { at, result }: model::Drill, lineage: Lineage) -> Drill {
+fn render(drill: model::Drill, target: Option<BackupTarget>, lineage: Lineage) -> Drill {
+    let model::Drill { at, result } = drill;
     Drill {
         recorded_at: values::Time(at.0),
         passed: result.has_passed(),
@@ -72,6 +121,7 @@ fn render(model::Drill { at, result }: model::Drill, lineage: Lineage) -> Drill 
             versions: result.versions,
             failed_versions: result.failed_versions,
             failure: result.failure,
+            target,
         },
     }
 }
@@ -93,9 +143,10 @@ mod tests {
             versions: 3,
             failed_versions: 1,
             failure: None,
+            target: None,
         };
         let result = parse(&valid(), lineage).unwrap();
-        let drill = render(model::Drill { at: model_types::Time(1), result }, lineage);
+        let drill = render(model::Drill { at: model_types::Time(1), result }, None, lineage);
         assert_eq!((drill.passed, drill.result), (false, valid()));
         for (result, expected) in [
             (DrillResult { lineage_id: "05".repeat(16), ..valid() }, "has the lineage"),
@@ -108,5 +159,8 @@ mod tests {
             let error = parse(&result, lineage).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
+        assert!(parse_target(&BackupTarget::default()).is_ok());
+        let recipients = vec!["a".repeat(DRILL_TARGET_TEXT_MAX + 1)];
+        assert!(parse_target(&BackupTarget { recipients, ..BackupTarget::default() }).is_err());
     }
 }

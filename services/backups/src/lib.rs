@@ -20,6 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use archives::{AuditArchive, subtract};
 pub use config::BackupSchedule;
+pub use drill::render_target;
 pub use handles::{BackupHandles, ClusterAccess};
 pub use member::BackupReason;
 pub use metrics::METRICS;

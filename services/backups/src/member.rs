@@ -54,6 +54,7 @@ impl MemberBackups {
             is_continuous: schedule.continuous,
             destination: Some(schedule.destination.to_string()),
             is_bucket: schedule.destination.as_folder().is_none(),
+            target: Some(Box::new(schedule.destination.target(&schedule.recipients))),
             ..ChainStatus::default()
         };
         let schedule = Arc::new(schedule);

@@ -127,6 +127,7 @@ impl ScheduledBackups {
         let continuous = (is_configured || is_required)
             .then(|| continuous_view(&progress.unwrap_or_default(), &chains, local.now()));
         let has_audit_archive = self.member.get().is_some_and(|own| own.archiver.is_current());
+        let targets = backup_store::messages::group_by_target(&chains);
         let foreign = chains.into_iter().filter(|(_, status)| status.foreign_count > 0);
         let foreign_backups = foreign
             .map(|(node, status)| (node, status.foreign_count, status.foreign_names))
@@ -135,6 +136,7 @@ impl ScheduledBackups {
             continuous,
             foreign_backups,
             has_audit_archive,
+            targets,
             ..backup_view(&statuses)
         })
     }

@@ -18,6 +18,7 @@ pub(crate) fn backup_view(statuses: &[(NodeId, BackupStatus)]) -> BackupView {
         continuous: None,
         foreign_backups: Vec::new(),
         has_audit_archive: false,
+        targets: Vec::new(),
     }
 }
 

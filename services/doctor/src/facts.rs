@@ -1,7 +1,8 @@
 //! The input of the production checks. It contains no name that the caller may not read.
 
+use backup_store::Drills;
 use backup_store::messages::{BackupView, ContinuousView};
-use model::{BackupRecord, Drill, ToleratedFailures};
+use model::{BackupRecord, BackupTarget, ToleratedFailures};
 use model_types::{ClusterId, KitId, Minting, NodeId, Span, Time, TokenId};
 use trust::Operators;
 use values::KekProtection;
@@ -28,7 +29,8 @@ pub(crate) struct Facts {
     pub(crate) continuous: Option<ContinuousView>,
     pub(crate) foreign_backups: Vec<ForeignBackups>,
     pub(crate) backup_before_use: bool,
-    pub(crate) drill: Option<Drill>,
+    pub(crate) drills: Drills,
+    pub(crate) backup_targets: Vec<(BackupTarget, Vec<NodeId>)>,
     pub(crate) operator_threshold: u16,
     /// `None` if the caller may not read them.
     pub(crate) operator_keys: Option<Vec<[u8; 32]>>,

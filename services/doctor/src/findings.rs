@@ -1,5 +1,6 @@
 //! Decides from the facts what keeps a cluster from being fit for production.
 
+mod backup_keys;
 mod backups;
 mod protection;
 
@@ -14,7 +15,6 @@ use crate::expiry::ExpiringGroup;
 use crate::facts::{Facts, MemberFacts};
 use crate::fixes::{self, PROBE_HSM, STATUS};
 
-const DRILL_AGE_MAX: Span = Span::from_hours(90 * 24);
 /// Every client must learn of a new CA, which takes long.
 const CA_NOTICE: Span = Span::from_hours(90 * 24);
 
@@ -30,7 +30,9 @@ pub(crate) fn findings(facts: &Facts) -> Vec<Finding> {
         backups::lag,
         backups::blocked_material,
         backups::linked_keys,
-        drill,
+        backup_keys::differing_targets,
+        backup_keys::classic_recipients,
+        backup_keys::drill,
         bootstrap_token,
         suspended_credentials,
         protection::software_hsm,
@@ -187,30 +189,6 @@ fn recovery_kit(facts: &Facts) -> Option<Finding> {
     let message = "No recovery kit covers the active KEK yet. The cluster rotates the KEK by itself, \
                    and its status shows what the rotation waits for.";
     facts.kits.iter().all(|kit| !kit.escrowed).then(|| serious(ID, message, STATUS))
-}
-
-fn drill(facts: &Facts) -> Option<Finding> {
-    let is_removed = |id| facts.kits.iter().all(|kit| kit.id != id);
-    let problem = match &facts.drill {
-        None => "No restore drill is recorded".to_owned(),
-        Some(drill) if !drill.result.has_passed() => {
-            let message = format!(
-                "The restore drill of {} failed. Its audit record, with the action `record_drill`, \
-                 has the cause.",
-                time(drill.at)
-            );
-            return Some(serious("drill_failed", &message, &fixes::drill(facts)));
-        }
-        Some(drill) if facts.now > drill.at.plus(DRILL_AGE_MAX) => {
-            format!("The last restore drill is from {}", time(drill.at))
-        }
-        Some(drill) if drill.result.kit.is_some_and(is_removed) => {
-            "The last restore drill used a recovery kit that was removed".to_owned()
-        }
-        Some(_) => return None,
-    };
-    let message = format!("{problem}. Only a drill shows that a backup and the kit's shares work.");
-    Some(warning("no_drill", &message, &fixes::drill(facts)))
 }
 
 fn bootstrap_token(facts: &Facts) -> Option<Finding> {

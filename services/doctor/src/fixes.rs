@@ -45,9 +45,9 @@ pub(crate) fn backup(facts: &Facts) -> String {
     const BACKUP: &str = "strongroom backup --recipients-file backup.pub";
     match &facts.backup {
         Some(last) => format!("{BACKUP} --out backup-after-{}.age", last.index),
-        // The backup must run even if `keygen` finds that the key exists, as after a restore.
+        // A key may exist already, as after a restore, and a new one could be of the other kind.
         None => format!(
-            "strongroom backup keygen --out backup.key >> backup.pub\n{BACKUP} --out backup.age"
+            "test -s backup.pub || strongroom backup keygen --out backup.key > backup.pub\n{BACKUP} --out backup.age"
         ),
     }
 }
@@ -58,11 +58,13 @@ pub(crate) fn drill(facts: &Facts) -> String {
     // A restore would use the increments, and the kit may not open the full backup without them.
     let chain = facts.continuous.as_ref().filter(|chain| chain.complete_at.is_some());
     let destination = chain.and_then(|chain| chain.destination.as_ref());
+    let destination =
+        destination.or(facts.drills.targets.first().map(|target| &target.destination));
     let source = quote(destination.unwrap_or(&file));
     let covering = facts.backup.as_ref().and_then(|backup| backup.contents.as_ref());
     let covers = |id| covering.is_some_and(|contents| contents.kits.contains(&id));
     let kit = facts.kits.iter().max_by_key(|kit| {
-        let opens_source = if destination.is_some() { kit.escrowed } else { covers(kit.id) };
+        let opens_source = if chain.is_some() { kit.escrowed } else { covers(kit.id) };
         (opens_source, kit.shares)
     });
     let share = |number| match kit {

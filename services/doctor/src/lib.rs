@@ -16,6 +16,7 @@ mod tests;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use backup_store::Drills;
 use model::{
     BackupRecord, CredentialId, LifetimeKind, PendingErasure, Principal, Records, Token, view,
 };
@@ -117,7 +118,8 @@ impl Doctor {
                     .filter(|chain| chain.destination.is_some()),
                 foreign_backups: foreign.collect(),
                 backup_before_use: view::backup_before_use(authz)?,
-                drill: view::last_drill(authz)?,
+                drills: Drills::read(authz, backups, self.local.now())?,
+                backup_targets: backups.map(|backups| backups.targets.clone()).unwrap_or_default(),
                 operator_threshold: report.operators.threshold,
                 operator_keys: may(Right::ShowOperators)?.then_some(report.operators.keys),
                 has_generated_operator: report.has_generated_operator,

@@ -55,7 +55,13 @@ fn healthy() -> Facts {
         continuous: None,
         foreign_backups: Vec::new(),
         backup_before_use: false,
-        drill: Some(Drill { at: Time(910 * DAY), result }),
+        drills: Drills {
+            cluster: Some(cluster),
+            now: NOW,
+            last: Some(Drill { at: Time(910 * DAY), result }),
+            ..Drills::default()
+        },
+        backup_targets: Vec::new(),
         operator_threshold: 2,
         operator_keys: Some(vec![[4; 32], [5; 32]]),
         has_generated_operator: false,
@@ -125,7 +131,13 @@ fn chain(facts: &mut Facts) -> &mut ContinuousView {
 }
 
 fn drill(facts: &mut Facts) -> &mut Drill {
-    facts.drill.as_mut().unwrap()
+    facts.drills.last.as_mut().unwrap()
+}
+
+fn encrypt_to(facts: &mut Facts, node: u64, recipient: &str) {
+    let target =
+        model::BackupTarget { recipients: [recipient.into()].into(), ..Default::default() };
+    facts.backup_targets.push((target, vec![NodeId(node)]));
 }
 
 /// The expected findings, a part of their messages or fixes, and the change that provokes them.
@@ -176,9 +188,12 @@ const CASES: &[Case] = &[
     ("serious new_keys_blocked", "stored yet", |facts| { chain(facts).complete_at = None; facts.backup_before_use = true; }),
     ("serious new_keys_blocked, warning backup_not_covered", "no recovery kit", |facts| { chain(facts).is_recoverable = false; facts.backup_before_use = true; }),
     ("warning foreign_backups", "kms-3 has 2 backups", |facts| facts.foreign_backups.push(ForeignBackups { node: NodeId(3), count: 2, names: Vec::new() })),
-    ("serious backup_behind, warning no_drill", "drill s3://b/kms ", |facts| { chain(facts).lag = Span(DAY); facts.drill = None; }),
-    ("warning no_drill", "share-2-of-3", |facts| facts.drill = None),
+    ("serious backup_behind, warning no_drill", "drill s3://b/kms ", |facts| { chain(facts).lag = Span(DAY); facts.drills.last = None; }),
+    ("warning no_drill", "share-2-of-3", |facts| facts.drills.last = None),
     ("warning no_drill", r"'./-a'\''$(b)'", |facts| { drill(facts).at.0 -= 1; backup(facts).file = Some("-a'$(b)".into()); }),
+    ("", "", |facts| encrypt_to(facts, 1, "age1pq1a")),
+    ("warning classical_backup_key", "keygen", |facts| encrypt_to(facts, 1, "age1pqa")),
+    ("warning backup_settings_differ", "kms-2 in  for age1pq1b", |facts| { encrypt_to(facts, 1, "age1pq1a"); encrypt_to(facts, 2, "age1pq1b"); }),
     ("serious drill_failed", "--record", |facts| drill(facts).result.failed_versions = 1),
     ("warning operator_threshold", "04 --operator 05", |facts| facts.operator_threshold = 1),
     ("serious operator_threshold", "strongroom init", |facts| facts.has_generated_operator = true),

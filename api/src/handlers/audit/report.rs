@@ -29,8 +29,9 @@ pub(crate) async fn create(
         }
         status => status?.value,
     };
+    let backups = status.backups.clone();
     let cluster = cluster(status::to_response(status));
-    let parts = dispatcher.report(&call.request, reader, period, cluster)?;
+    let parts = dispatcher.report(&call.request, reader, period, cluster, backups.as_ref())?;
     Ok(stream_parts(parts, &call))
 }
 
@@ -119,7 +120,8 @@ fn cluster(status: wire::ClusterStatus) -> ReportCluster {
             destination: chain.destination,
             failure: chain.failure,
         }),
-        // The dispatcher adds it from the state.
+        // The dispatcher adds these from the state.
         last_drill: None,
+        drill_needed: None,
     }
 }

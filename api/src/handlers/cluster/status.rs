@@ -192,6 +192,14 @@ fn backups(view: BackupView, nodes: &[NodeView]) -> wire::BackupStatus {
             .into_iter()
             .map(|(node, count, _)| wire::ForeignBackups { node: node.0, count })
             .collect(),
+        targets: view
+            .targets
+            .into_iter()
+            .map(|(target, nodes)| wire::BackupTargetNodes {
+                target: gateway::render_target(target),
+                nodes: nodes.into_iter().map(|node| node.0).collect(),
+            })
+            .collect(),
     }
 }
 

@@ -4,14 +4,15 @@
 use model_types::words;
 use serde::{Deserialize, Serialize};
 
-use crate::{Compromise, NodeId, Time};
+use crate::{BackupTarget, Compromise, NodeId, Time};
 
 /// A request to create an encrypted backup.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MakeBackup {
-    /// The public keys to encrypt for: `age1...`, or raw X25519 keys in base64.
+    /// The public keys to encrypt for. Either all are hybrid post-quantum keys (`age1pq1...`, 1,959
+    /// characters), or all are X25519 keys (`age1...`, or raw in base64).
     pub recipients: Vec<String>,
 }
 
@@ -42,6 +43,18 @@ pub struct BackupStatus {
     /// The nodes whose folders have backups of a predecessor or successor of this cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign: Vec<ForeignBackups>,
+    /// The destination and recipients of the nodes that responded. There are several entries if the
+    /// nodes' configurations differ. Nodes of release 0.5 are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub targets: Vec<BackupTargetNodes>,
+}
+
+/// The nodes that have one backup destination and one set of recipients.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BackupTargetNodes {
+    pub target: BackupTarget,
+    pub nodes: Vec<NodeId>,
 }
 
 /// How far the full backups and their increments are complete.

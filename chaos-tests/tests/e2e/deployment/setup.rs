@@ -119,7 +119,7 @@ async fn finish_can_be_repeated_after_a_failure_at_each_step() {
 }
 
 #[tokio::test]
-async fn a_drill_of_a_download_leaves_backup_before_use_off() {
+async fn a_drill_of_an_unshared_folder_leaves_backup_before_use_off() {
     let mut desk = Workstation::new();
     desk.describe("operators = { threshold = 1, names = ['alice'] }\n", &["voter"]);
     assert!(desk.succeed(GENERATE).await.contains("survives no failure"));

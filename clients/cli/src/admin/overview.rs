@@ -81,6 +81,8 @@ fn summary(cluster: &ClusterStatus) -> Page {
     all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
     let chain = cluster.backups.as_ref().and_then(|backups| backups.continuous.as_ref());
     all.extend(chain.map(|chain| ("continuous backup", continuous_backup(chain, cluster))));
+    let targets = cluster.backups.as_ref().and_then(|backups| backup_targets(backups, cluster));
+    all.extend(targets.map(|targets| ("backup recipients", targets)));
     all.push(("founded", describe_bootstrap(cluster.installation.as_ref())));
     all.extend(cluster.last_destruction.as_ref().map(|last| {
         (
@@ -188,6 +190,20 @@ fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
         text = format!("{text}; the last attempt failed: {failure}");
     }
     text
+}
+
+/// Lists the recipients, and each node's settings if they differ.
+fn backup_targets(backups: &BackupStatus, cluster: &ClusterStatus) -> Option<String> {
+    let describe = |wire::BackupTargetNodes { target, nodes }: &wire::BackupTargetNodes| {
+        let server = target.endpoint.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
+        let recipients = target.recipients.join(", ");
+        format!("\n{}: {recipients} in {}{server}", node::list(nodes, cluster), target.destination)
+    };
+    match &backups.targets[..] {
+        [] => None,
+        [only] => Some(only.target.recipients.join("\n")),
+        all => Some(format!("THE NODES DIFFER{}", all.iter().map(describe).collect::<String>())),
+    }
 }
 
 fn continuous_backup(chain: &ContinuousBackup, cluster: &ClusterStatus) -> String {

@@ -19,7 +19,7 @@ pub(super) struct LiveBackup {
     /// `None` until the first chain is stored.
     complete_at: Option<Time>,
     /// `None` if the cluster writes no increments.
-    pub(super) destination: Option<String>,
+    destination: Option<String>,
 }
 
 /// What a drilled state lacks.

@@ -103,6 +103,7 @@ fn backups(report: &Report) -> Markup {
             }
             dt { "Recovery kits" } dd { (list(&report.cluster.recovery_kits)) }
             dt { "Last restore drill" } dd { @if let Some(last) = &report.cluster.last_drill { (drill(last)) } @else { "none" } }
+            @if let Some(reason) = &report.cluster.drill_needed { dt { "A new drill is needed" } dd { (reason) "." } }
         }
         @if !report.links.is_empty() {
             p { b { "No backup contains the private keys of linked keys" } ", and no drill tests them. The section " a href="#hsms" { "HSMs" } " lists them." }
@@ -117,7 +118,8 @@ fn drill(Drill { recorded_at, passed, result }: &Drill) -> Markup {
         @if let Some(failure) = &result.failure { " (" (failure) ")" }
         ", as reported by the operator who ran it. Keys: " (result.keys) ", versions: " (result.versions)
         ", versions that could not be unwrapped: " (result.failed_versions) ". "
-        small { "Backup of cluster " (result.cluster_id) " at index " (result.index) @if let Some(kit) = &result.kit { ", recovery kit " (kit) } }
+        small { "Backup of cluster " (result.cluster_id) " at index " (result.index) @if let Some(kit) = &result.kit { ", recovery kit " (kit) }
+            @if let Some(target) = &result.target { ", in " (target.destination) ", for " (target.recipients.join(", ")) } }
     }
 }
 

@@ -10,6 +10,8 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use crypto::backup::Recipient;
+use model::BackupTarget;
 use outbound::BucketConfig;
 use raft_store::backup::RealFiles;
 use tokio::runtime::Handle;
@@ -57,7 +59,24 @@ impl Destination {
 
     /// Requests run on `runtime`, and fail once it shuts down.
     pub fn bucket(config: BucketConfig, runtime: Handle) -> Self {
-        Self(Kind::Bucket(BlockingBucket { bucket: outbound::Bucket::new(config), runtime }))
+        let endpoint = config.endpoint.as_ref().map(ToString::to_string);
+        Self(Kind::Bucket(BlockingBucket {
+            bucket: outbound::Bucket::new(config),
+            endpoint,
+            runtime,
+        }))
+    }
+
+    /// Describes the backups that a node stores here for `recipients`.
+    pub fn target(&self, recipients: &[Recipient]) -> BackupTarget {
+        BackupTarget {
+            destination: self.to_string(),
+            endpoint: match &self.0 {
+                Kind::Folder(_) => None,
+                Kind::Bucket(bucket) => bucket.endpoint.clone(),
+            },
+            recipients: recipients.iter().map(Recipient::short).collect(),
+        }
     }
 
     /// Returns `None` for a bucket.

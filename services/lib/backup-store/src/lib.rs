@@ -13,6 +13,7 @@
 
 mod chain;
 mod destination;
+mod drills;
 mod increment;
 pub mod messages;
 mod names;
@@ -21,6 +22,7 @@ mod retention;
 
 pub use chain::{is_chain_stored, newest_stored_index};
 pub use destination::{Destination, Entry, Fill, open_file, with_timeout};
+pub use drills::{DrillGap, Drills};
 pub use increment::{EncryptedIncrement, Increment, base_hash};
 pub use names::{BackupName, ChainName};
 pub use restore::{

@@ -2,7 +2,9 @@
 //!
 //! The cluster service carries them between nodes, and its golden file pins their encoding.
 
-use model::{ChainHead, ChainRecord};
+use std::collections::BTreeMap;
+
+use model::{BackupTarget, ChainHead, ChainRecord};
 use model_types::{NodeId, Span, Time};
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +86,9 @@ pub struct ChainStatus {
     pub foreign_count: u64,
     /// The first of their names.
     pub foreign_names: Vec<String>,
+    /// `None` if the member has no backup schedule, or runs release 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<Box<BackupTarget>>,
 }
 
 /// Why a chain's writer cannot extend it.
@@ -112,6 +117,9 @@ pub struct BackupView {
     /// Whether the leader found the newest audit records in its destination when it last looked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_audit_archive: bool,
+    /// The members that report each target. There are several if their configurations differ.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub targets: Vec<(BackupTarget, Vec<NodeId>)>,
 }
 
 /// How far the continuous backup is complete.
@@ -132,6 +140,17 @@ pub struct ContinuousView {
     /// The number of increments in the current chain.
     pub increments: u64,
     pub failure: Option<String>,
+}
+
+/// Computes [`BackupView::targets`].
+pub fn group_by_target(statuses: &[(NodeId, ChainStatus)]) -> Vec<(BackupTarget, Vec<NodeId>)> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (node, status) in statuses {
+        if let Some(target) = &status.target {
+            groups.entry(BackupTarget::clone(target)).or_default().push(*node);
+        }
+    }
+    groups.into_iter().collect()
 }
 
 impl ChainStatus {

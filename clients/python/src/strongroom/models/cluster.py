@@ -256,6 +256,25 @@ class ForeignBackups:
 
 
 @dataclass(frozen=True, slots=True)
+class BackupTarget:
+    """Where a node stores its backups, and which keys open them."""
+
+    destination: str
+    recipients: list[str]
+    """The public keys. A hybrid key is shortened to its start and its end."""
+    endpoint: str | None = None
+    """The bucket's server, if one is configured."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupTargetNodes:
+    """The nodes that have one backup destination and one set of recipients."""
+
+    target: BackupTarget
+    nodes: list[int]
+
+
+@dataclass(frozen=True, slots=True)
 class BackupStatus:
     """The scheduled backups."""
 
@@ -272,6 +291,8 @@ class BackupStatus:
     """Why the last attempt failed."""
     continuous: ContinuousBackup | None = None
     foreign: list[ForeignBackups] = field(default_factory=list)
+    targets: list[BackupTargetNodes] = field(default_factory=list)
+    """Has several entries if the nodes' configurations differ."""
 
 
 @dataclass(frozen=True, slots=True)

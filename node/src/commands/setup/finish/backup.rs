@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cli::CliError;
@@ -31,8 +31,10 @@ pub(super) async fn verify_and_require(
     let is_required = client.settings().await?.backup_before_use;
     if !folder.secret("backup.key").exists() || folder::list(&folder.secret("kit"))?.is_empty() {
         let findings = client.findings().await?.findings;
-        let has_drill =
-            !findings.iter().any(|finding| matches!(&*finding.id, "no_drill" | "drill_failed"));
+        let has = |id: &str| findings.iter().any(|finding| finding.id == id);
+        // This command cannot reach the nodes' own folders, so a finished setup leaves them to `doctor`.
+        let is_left_to_doctor = !is_shared && !has("bootstrap_token");
+        let has_drill = !has("drill_failed") && (!has("no_drill") || is_left_to_doctor);
         if has_drill && (is_required || !is_shared) {
             print_stderr(
                 "skipped the drill, because the backup key or the shares have left this machine",
@@ -45,8 +47,9 @@ pub(super) async fn verify_and_require(
     }
 
     let status = wait_until(client, |status| backup_obstacle(status, is_continuous)).await?;
-    let destination = status.backups.and_then(|backups| backups.continuous?.destination);
-    let Some(destination) = destination.filter(|_| is_shared) else {
+    let destination = status.backups.clone().and_then(|backups| backups.continuous?.destination);
+    let is_readable = |destination: &String| is_shared || is_only_folder(destination, &status);
+    let Some(destination) = destination.filter(is_readable) else {
         let backup = download(client, folder).await?;
         drill(connection, layout, folder, backup.path())?;
         if !is_required {
@@ -58,13 +61,24 @@ pub(super) async fn verify_and_require(
         return Ok(());
     };
     drill(connection, layout, folder, Path::new(&destination))?;
-    if !is_required {
+    if !is_required && !is_shared {
+        print_stderr(
+            "warning: `backup_before_use` stays off. It needs a bucket, or a `shared_backup_folder`",
+        );
+    } else if !is_required {
         let patch =
             SettingsPatch { backup_before_use: Patch::Set(true), ..SettingsPatch::default() };
         client.update_settings(&patch).await?;
         print_stderr("turned on backup_before_use");
     }
     Ok(())
+}
+
+/// Whether this machine has the backup folder of the cluster's only node.
+fn is_only_folder(path: &str, status: &ClusterStatus) -> bool {
+    let is_own_chain = |entry: &PathBuf| entry.to_string_lossy().ends_with(&status.cluster_id);
+    status.nodes.len() == 1
+        && folder::list(Path::new(path)).is_ok_and(|entries| entries.iter().any(is_own_chain))
 }
 
 /// Says why a drill cannot pass yet.

@@ -123,6 +123,11 @@ fn warnings(report: &Report) -> Vec<String> {
             "The last restore drill failed.",
             cluster.last_drill.as_ref().is_some_and(|drill| !drill.passed),
         ),
+        (
+            "The last restore drill does not vouch for the present backups, so a new one is needed.",
+            cluster.drill_needed.is_some()
+                && cluster.last_drill.as_ref().is_some_and(|drill| drill.passed),
+        ),
     ];
     let stated =
         stated.into_iter().filter(|(_, applies)| *applies).map(|(text, _)| text.to_owned());

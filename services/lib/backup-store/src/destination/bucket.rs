@@ -17,6 +17,7 @@ const FIRST_READ_BYTES: u64 = 128 << 10;
 #[derive(Clone, Debug)]
 pub(super) struct BlockingBucket {
     pub(super) bucket: Bucket,
+    pub(super) endpoint: Option<String>,
     pub(super) runtime: Handle,
 }
 
