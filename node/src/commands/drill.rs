@@ -71,7 +71,7 @@ async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
         None => Ok(None),
     };
     print_stderr("[1/4] decrypting and verifying the backup");
-    let live_cluster = live.iter().flatten().find_map(LiveBackup::cluster);
+    let live_cluster = live.iter().flatten().find_map(|live| ClusterId::parse(&live.cluster_id));
     let purpose = live_cluster.map_or(Purpose::Verify, Purpose::DrillLive);
     let scratch_file = || backup_source::scratch_file(&scratch);
     let loaded = tokio::task::block_in_place(|| {
