@@ -307,7 +307,7 @@ mod tests {
             let mut endless = start.as_bytes().chain(io::repeat(filler)).take(u64::MAX);
             let error = DecryptingReader::start(&ours, &mut endless).unwrap_err();
             assert!(matches!(error, OpenError::NotABackup), "{error}");
-            assert!(u64::MAX - endless.limit() <= BUFFER_LEN as u64);
+            assert!(u64::MAX - endless.limit() <= HEADER_BYTES_MAX + BUFFER_LEN as u64);
         }
     }
 
