@@ -170,6 +170,9 @@ async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
     let node = cluster.admit_as("n2", true).await;
     assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(MembershipState::Removed)));
     cluster.wait_until("three vote again", TestCluster::is_fully_replicated).await;
+    // A node acknowledges the KEK before its next check of the slot finds it there.
+    let is_fit = |cluster: &TestCluster| cluster.nodes[&node.0].condition.is_fit_to_lead();
+    cluster.wait_until("the newcomer can lead", is_fit).await;
     cluster
         .leader()
         .leadership
