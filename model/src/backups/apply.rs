@@ -15,6 +15,8 @@ impl ApplyContext<'_> {
             BackupChange::BeginContinuousBackup(change) => self.begin_continuous_backup(&change.0),
             BackupChange::RecordBackupChain(change) => self.record_chain(&change.0),
             BackupChange::RecordBackupProgress(change) => self.record_progress(change.0),
+            BackupChange::RecordBackupDestination(change) => self.record_destination(&change.0),
+            BackupChange::RequestBackup(request) => self.request_backup(request),
             BackupChange::RecordDrill(result) => {
                 let drill = Drill { at: self.now, result: (**result).clone() };
                 self.draft.put(vec![tables::LAST_DRILL], &drill);
@@ -67,7 +69,7 @@ impl ApplyContext<'_> {
         Ok(Receipt::Done)
     }
 
-    fn record_chain(&mut self, chain: &ChainRecord) -> Result<Receipt, ApplyError> {
+    pub(super) fn record_chain(&mut self, chain: &ChainRecord) -> Result<Receipt, ApplyError> {
         let cluster = self.cluster()?.id;
         let stored = view::backup_chain(&self.draft, cluster, chain.base_index)?;
         if stored.as_ref().is_some_and(|stored| stored.folder == chain.folder) {
@@ -101,13 +103,13 @@ impl ApplyContext<'_> {
                 self.draft.put(view::chain_record(cluster, chain.base_index), &chain);
             }
         }
-        progress.advance(head);
+        progress.advance(head, !view::is_chain_unconfirmed(&self.draft, head.base_index)?);
         self.draft.put(vec![tables::BACKUP_PROGRESS], &progress);
         self.release_due_versions()?;
         Ok(Receipt::Done)
     }
 
-    fn backup_progress(&self) -> Result<BackupProgress, ApplyError> {
+    pub(super) fn backup_progress(&self) -> Result<BackupProgress, ApplyError> {
         let not_begun = || Reject::WrongState("continuous backup has not begun".into());
         Ok(view::backup_progress(&self.draft)?.ok_or_else(not_begun)?)
     }

@@ -4,6 +4,7 @@ use model_types::{ClusterId, KitId};
 use serde::{Deserialize, Serialize};
 
 use super::continuous::{ChainHead, ChainRecord, IncrementSecret};
+use super::destination::DestinationReport;
 use super::state::{BackupRecord, BackupTarget, Drill};
 use crate::machine::changes;
 use crate::machine::details::{Details, list, text};
@@ -17,6 +18,8 @@ changes! {
         RecordBackupChain -> (), since 7, reserve false, text true, sensitive [];
         RecordBackupProgress -> (), since 7, reserve true, text false, sensitive [];
         RecordTargetDrill -> Drill, since 8, reserve false, text true, sensitive [];
+        RecordBackupDestination -> (), since 8, reserve true, text true, sensitive [];
+        RequestBackup -> (), since 8, reserve true, text false, sensitive [];
     }
 }
 
@@ -31,6 +34,17 @@ pub struct RecordBackupChain(pub ChainRecord);
 /// Reports that a chain is stored up to this head. The first report for a chain ends all older ones.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RecordBackupProgress(pub ChainHead);
+
+/// Stores what a node has found in its backup destination.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RecordBackupDestination(pub DestinationReport);
+
+/// Makes a full backup due.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RequestBackup {
+    /// Confirms that the earlier backups were removed on purpose.
+    pub is_new_folder: bool,
+}
 
 /// Adds a backup's record, or completes it. A command that adds no knowledge is rejected, so that
 /// repeating it writes no second audit record.
@@ -103,6 +117,8 @@ impl BackupChange {
                 ("name", text(&change.0.node_name)),
                 ("folder", text(&change.0.folder)),
             ],
+            Self::RecordBackupDestination(change) => change.0.details(),
+            Self::RequestBackup(request) => vec![("new_folder", text(request.is_new_folder))],
             Self::RecordDrill(drill) => drill.details(),
             Self::RecordTargetDrill(change) => {
                 let mut details = change.result.details();

@@ -71,8 +71,12 @@ pub struct BackupProgress {
 }
 
 impl BackupProgress {
-    /// Notes that the chain is stored up to `head`.
-    pub(super) fn advance(&mut self, head: ChainHead) {
+    /// Notes that the chain is stored up to `head`. An unconfirmed chain backs nothing up.
+    pub fn advance(&mut self, head: ChainHead, is_confirmed: bool) {
+        if !is_confirmed {
+            self.head = Some(ChainHead { is_recoverable: false, ..head });
+            return;
+        }
         self.through = self.through.max(head.index);
         self.complete_at = self.complete_at.max(Some(head.at));
         if head.is_recoverable {
@@ -81,6 +85,15 @@ impl BackupProgress {
         let is_behind = self.last_change > self.through;
         self.behind_since = self.behind_since.max(self.complete_at).filter(|_| is_behind);
         self.head = Some(head);
+    }
+
+    /// Notes that the stored state may be gone. The backup is behind until it reaches `index`.
+    pub fn invalidate(&mut self, index: u64, now: Time) {
+        self.last_change = index;
+        self.behind_since.get_or_insert(now);
+        if let Some(head) = &mut self.head {
+            head.is_recoverable = false;
+        }
     }
 }
 

@@ -7,14 +7,16 @@ mod apply;
 mod before_use;
 mod change;
 mod continuous;
+mod destination;
 pub(crate) mod pending;
 mod state;
 pub(crate) mod view;
 
 pub use change::{
-    BackupChange, BeginContinuousBackup, RecordBackup, RecordBackupChain, RecordBackupProgress,
-    RecordDrill, RecordTargetDrill,
+    BackupChange, BeginContinuousBackup, RecordBackup, RecordBackupChain, RecordBackupDestination,
+    RecordBackupProgress, RecordDrill, RecordTargetDrill, RequestBackup,
 };
 pub use continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
+pub use destination::{BackupLoss, DestinationReport};
 pub use pending::LINEAGE_KEY_NAME;
 pub use state::{BackupContents, BackupKind, BackupRecord, BackupTarget, Drill, TargetDrill};

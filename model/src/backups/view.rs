@@ -6,6 +6,9 @@ pub use super::before_use::{
     backup_before_use, backup_status, is_recoverable_through, last_unguarded_material,
 };
 use super::continuous::{BackupProgress, ChainRecord, IncrementSecret};
+pub use super::destination::{
+    backup_destination, backup_loss, is_chain_unconfirmed, requested_backup_index,
+};
 pub use super::pending::{is_released_through, key_after_release, key_awaits_backup};
 use super::state::{BackupRecord, Drill, TargetDrill};
 use crate::machine::records::{FULL_SCAN_LIMIT, range, read};

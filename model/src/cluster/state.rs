@@ -26,7 +26,8 @@ use trust::Operators;
 /// 7. The erasure hold after a restore or recovery; suspended ACME accounts; continuous backup;
 ///    `backup_before_use`; rejection of a KEK that is wrapped to a removed member; linked keys;
 ///    external intermediates and client certificates; ACME contacts and order details; the OpenID key.
-/// 8. A second copy of each KEK for each recovery kit; the destination and recipients that a drill tested.
+/// 8. A second copy of each KEK for each recovery kit; the destination and recipients that a drill tested;
+///    records of backup destinations; requested backups.
 ///
 /// Formats 1 to 7 are released, so their bytes and semantics must never change. New records and new
 /// rules in `apply` belong to format 8.

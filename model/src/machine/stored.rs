@@ -229,4 +229,6 @@ stored! {
     Ca::CaChange::RollOverLinkedCa,
     Kek::KekChange::ProposeTwiceEscrowedEpoch,
     Backup::BackupChange::RecordTargetDrill,
+    Backup::BackupChange::RecordBackupDestination,
+    Backup::BackupChange::RequestBackup,
 }

@@ -152,6 +152,10 @@ pub(crate) const KEY_LINK: u8 = 142;
 pub(crate) const PUBLIC_KEY_HASH: u8 = 143;
 pub(crate) const SECOND_ESCROW: u8 = 144;
 pub(crate) const TARGET_DRILL: u8 = 145;
+pub(crate) const BACKUP_DESTINATION: u8 = 146;
+pub(crate) const UNCONFIRMED_CHAIN: u8 = 147;
+pub(crate) const BACKUP_LOSS: u8 = 148;
+pub(crate) const BACKUP_REQUEST: u8 = 149;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

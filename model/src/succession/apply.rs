@@ -112,6 +112,9 @@ impl ApplyContext<'_> {
         // The new cluster starts its own chain, and must not be able to extend the old one's.
         self.drop_table(records, tables::INCREMENT_SECRET)?;
         self.drop_table(records, tables::BACKUP_PROGRESS)?;
+        for table in tables::BACKUP_DESTINATION..=tables::BACKUP_REQUEST {
+            self.drop_table(records, table)?;
+        }
         self.continue_audit_log(plan)?;
         self.hand_over_epochs(plan.member.node, cluster.active_epoch, &plan.shares)?;
         let succession = Succession {

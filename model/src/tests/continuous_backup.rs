@@ -89,6 +89,88 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     (replica, commands.into())
 }
 
+fn has_backups() -> RecordBackupDestination {
+    let destination = Some("/backups".into());
+    RecordBackupDestination(DestinationReport::HasBackups { node: N1, destination })
+}
+
+fn unconfirmed(base_index: u64) -> RecordBackupDestination {
+    RecordBackupDestination(DestinationReport::UnconfirmedChain(Box::new(chain(base_index).0)))
+}
+
+fn files_lost() -> RecordBackupDestination {
+    RecordBackupDestination(DestinationReport::FilesLost { destination: "s3://b".into() })
+}
+
+/// A cluster in format 8 with `backup_before_use`, which is backed up.
+fn guarded() -> Replica {
+    let mut replica = with_kit();
+    back_up(&mut replica);
+    replica.expect_ok(set(true));
+    replica.expect_ok(SwitchFormat { to: 8 });
+    back_up(&mut replica);
+    replica
+}
+
+pub(super) fn destination_history() -> (Replica, Vec<Command>) {
+    let mut replica = guarded();
+    let base = replica.index + 1;
+    let changes: [Change; _] = [
+        has_backups().into(),
+        RequestBackup { is_new_folder: true }.into(),
+        has_backups().into(),
+        files_lost().into(),
+        unconfirmed(base).into(),
+        head(base, base + 4).into(),
+    ];
+    let commands = changes.map(|change| {
+        let command = replica.command(change);
+        replica.run(&command).unwrap();
+        command
+    });
+    (replica, commands.into())
+}
+
+#[test]
+fn an_unconfirmed_chain_releases_nothing_and_a_loss_puts_the_backup_behind() {
+    let mut replica = guarded();
+    let is_released =
+        |replica: &Replica| view::is_released_through(&replica.records, u64::MAX).unwrap();
+    replica.expect_ok(has_backups());
+    replica.expect_rejection(has_backups());
+    replica.expect_ok(unconfirmed(replica.index));
+    replica.expect_ok(rotate("k", 1));
+    back_up(&mut replica);
+    assert!(!is_released(&replica));
+    assert!(progress(&replica).behind_since.is_some());
+    assert!(!progress(&replica).head.unwrap().is_recoverable);
+
+    replica.expect_ok(RequestBackup { is_new_folder: false });
+    assert!(view::backup_destination(&replica.records, N1).unwrap().is_some());
+    replica.expect_ok(RequestBackup { is_new_folder: true });
+    assert_eq!(view::backup_destination(&replica.records, N1).unwrap(), None);
+    assert_eq!(view::requested_backup_index(&replica.records).unwrap(), replica.index);
+    replica.expect_ok(chain(replica.index));
+    back_up(&mut replica);
+    assert_eq!((is_released(&replica), progress(&replica).behind_since), (true, None));
+
+    replica.expect_ok(files_lost());
+    assert_eq!(progress(&replica).behind_since, Some(replica.now));
+}
+
+#[test]
+fn a_restore_forgets_the_old_destinations() {
+    use crate::machine::tables;
+    let mut replica = destination_history().0;
+    let all = tables::BACKUP_DESTINATION..=tables::BACKUP_REQUEST;
+    let count =
+        |replica: &Replica| replica.records.keys().filter(|key| all.contains(&key[0])).count();
+    assert_eq!(count(&replica), 4);
+    let credentials = super::succession::dropped();
+    replica.create_successor(&SuccessionPlan { credentials, ..plan(&replica) }).unwrap();
+    assert_eq!(count(&replica), 0);
+}
+
 #[test]
 fn progress_only_advances_and_a_new_chain_ends_the_old_one() {
     let mut replica = with_kit();

@@ -200,6 +200,10 @@ record_types! {
     143 => Time,
     144 => Vec<u8>,
     145 => crate::TargetDrill,
+    146 => String,
+    147 => (),
+    148 => crate::BackupLoss,
+    149 => u64,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -483,6 +487,13 @@ fn backup_records_match_golden_files() {
 fn continuous_backup_matches_golden_files() {
     let files = ["commands-continuous.txt", "leaves-continuous.txt", "records-continuous.txt"];
     compare_audited(super::continuous_backup::history(), files);
+}
+
+#[test]
+fn backup_destinations_match_golden_files() {
+    let files =
+        ["commands-destinations.txt", "leaves-destinations.txt", "records-destinations.txt"];
+    compare_audited(super::continuous_backup::destination_history(), files);
 }
 
 #[test]

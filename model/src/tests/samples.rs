@@ -436,6 +436,7 @@ fn samples_cover_every_change() {
         super::certificates::format_7_history().1,
         super::xks::history().1,
         super::continuous_backup::history().1,
+        super::continuous_backup::destination_history().1,
         super::linked::history().1,
         super::kits::history().1,
         super::backups::target_drill_history().1,

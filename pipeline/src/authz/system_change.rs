@@ -65,7 +65,7 @@ system_changes! {
     // The record of a backup, which a node writes after the request has been authorized.
     RecordBackup,
     // The progress of continuous backup.
-    BeginContinuousBackup, RecordBackupChain, RecordBackupProgress,
+    BeginContinuousBackup, RecordBackupChain, RecordBackupProgress, RecordBackupDestination,
     // A member's report that it has purged destroyed keys from its files.
     RecordPurge,
     // These have no caller: the leader publishes CRLs, and an ACME revocation can be signed with

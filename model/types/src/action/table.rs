@@ -307,4 +307,5 @@ actions! {
     DeleteOpenidKey = "delete_openid_key", since 7, Change, needs [DeleteBinding], as [], also [], secret false, report [AccessChange], "withdraw a key for OpenID tokens";
     LinkKey = "link_key", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key in a signing token";
     LinkVersion = "link_version", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key version in a signing token";
+    RequestBackup = "request_backup", since 8, Change, needs [MakeBackup], as [], also [], secret false, report [], "request a full backup";
 }
