@@ -107,6 +107,8 @@ fn cluster_routes() -> RouteTable<Services> {
             .returns::<wire::Snapshot>(), maintenance::snapshot)
         .stream(post("/v1/cluster/backup", Action::MakeBackup, "Download a backup of the whole state, encrypted for its recipients (age v1)")
             .query(&[backup::FILE]).takes::<wire::MakeBackup>().streams(wire::OCTETS), backup::create)
+        .on(post("/v1/cluster/backup/now", Action::RequestBackup, "Have the cluster store a full backup in its configured destination")
+            .may_take::<wire::RequestBackup>().returns::<wire::RequestedBackup>(), backup::request)
         .on(post("/v1/cluster/drills", Action::RecordDrill, "Record the result of a restore drill")
             .takes::<wire::DrillResult>().returns::<wire::Drill>(), backup::record_drill)
         .on(get("/v1/cluster/tombstones", Action::ListTombstones, "List the keys and versions that a restore must not bring back")

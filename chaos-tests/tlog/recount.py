@@ -21,6 +21,7 @@ OPERATOR_ACTIONS = {
     *("rotate_operators", "name_operators", "make_snapshot", "update_settings", "recover_access", "succeeded"),
     *("pin_recovery_kit", "drop_recovery_kit", "prune_audit", "update_audit_witnesses", "record_drill"),
     *("create_audit_sink", "update_audit_sink", "delete_audit_sink", "promote_node", "demote_node", "purge_copies"),
+    "request_backup",
 }
 ACCESS_CHANGES = {
     *("create_binding", "delete_binding", "put_policy", "delete_policy", "put_issuer", "delete_issuer"),

@@ -23,6 +23,7 @@ const CONTRACT: &str = "
     GET /v1/cluster/recovery-kits  POST /v1/cluster/recovery-kits
     DELETE /v1/cluster/recovery-kits/{id}
     POST /v1/cluster/backup  GET /v1/cluster/tombstones  POST /v1/cluster/drills  GET /v1/cluster/findings
+    POST /v1/cluster/backup/now
     POST /v1/cluster/snapshot  GET /v1/cluster/settings  PATCH /v1/cluster/settings
     GET /v1/audit  GET /v1/audit/entries  GET /v1/audit/entries/{leaf}
     GET /v1/audit/entries/{leaf}/proof  GET /v1/audit/tail  GET /v1/audit/checkpoint

@@ -89,8 +89,7 @@ pub struct ClusterStatus {
     /// began to track destructions, in version 4 of its storage format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_destruction: Option<LastDestruction>,
-    /// The last Raft log index in the leader's newest snapshot, or 0 if it has none. Absent if the
-    /// leader runs release 0.3 or earlier.
+    /// The last Raft log index in the leader's newest snapshot, or 0 if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_index: Option<u64>,
     /// Present while the leader builds a snapshot.

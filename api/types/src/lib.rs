@@ -42,8 +42,8 @@ pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
 pub use audit::sink::{CreateSink, Sinks, UpdateSink};
 pub use audit::witness::*;
 pub use cluster::backup::{
-    BackupStatus, BackupTargetNodes, ContinuousBackup, ForeignBackups, MakeBackup, Tombstone,
-    TombstoneList, TombstoneMaterial, TombstoneState, Tombstones,
+    BackupStatus, BackupTargetNodes, ContinuousBackup, ForeignBackups, MakeBackup, RequestBackup,
+    RequestedBackup, Tombstone, TombstoneList, TombstoneMaterial, TombstoneState, Tombstones,
 };
 pub use cluster::bootstrap::{Installation, InstallationGrant};
 pub use cluster::ca::{ClusterCa, RotateCa};

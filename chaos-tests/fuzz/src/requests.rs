@@ -41,6 +41,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::Login>,
     parse_single::<wire::MakeBackup>,
     parse_single::<wire::DrillResult>,
+    parse_single::<wire::RequestBackup>,
     parse_single::<wire::PinRecoveryKit>,
     parse_single::<wire::Principals>,
     parse_single::<wire::PruneAudit>,

@@ -405,6 +405,8 @@ def cluster(walk: Walk) -> None:
     walk.ask("list_suspended_credentials")
     walk.ask("resume_credentials", {"all": True})
     walk.ask("make_snapshot")
+    # The nodes have no backup destination.
+    walk.expect_problem("request_backup", "wrong_state", {})
     walk.ask("rotate_kek")
     walk.ask("transfer_leader")
     walk.ask("cordon_node", id=SPARE)

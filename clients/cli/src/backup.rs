@@ -4,6 +4,8 @@
 //! A node creates and encrypts the backup; this crate cannot decrypt it. `backup verify` and
 //! `backup drill` need the storage layer, so the `node` crate implements them.
 
+mod now;
+
 use std::ffi::OsStr;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -37,6 +39,13 @@ pub struct Backup {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Have the cluster store a full backup in its configured destination, wait for it, and print its
+    /// name
+    Now {
+        /// Confirm that the earlier backups were removed from the backup folder on purpose
+        #[arg(long)]
+        new_folder: bool,
+    },
     /// Check a backup on this machine, without a cluster, and show its content
     Verify(Verify),
     /// Rehearse a restore on this machine with a recovery kit, and unwrap every key version
@@ -158,6 +167,7 @@ pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), Cl
         Some(Command::Keygen { out, classic: true }) => {
             keygen(&out, &Identities::generate_classic())
         }
+        Some(Command::Now { new_folder }) => now::run(new_folder, global).await,
         Some(Command::Tombstones(tombstones)) => sign_tombstones(tombstones, global).await,
         Some(Command::Verify(_) | Command::Drill(_)) => {
             Err(CliError::local("this program cannot open a backup: use `strongroom`"))

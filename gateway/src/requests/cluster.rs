@@ -17,6 +17,10 @@ requests! {
     RecordDrill { result: values::DrillResult } -> ChangeResponse<values::Drill>,
         on RequestTarget::Cluster, services.backups.record_drill(context, &request.result);
 
+    /// Makes a full backup due, and returns the log index that it must reach.
+    RequestBackup { new_folder: bool } -> ChangeResponse<u64>,
+        on RequestTarget::Cluster, services.backups.request_backup(context, request.new_folder);
+
     /// Asks every member to purge its copies of destroyed keys now.
     PurgeCopies {} -> ChangeResponse<()>,
         on RequestTarget::Cluster, services.cluster.purges.request(context);

@@ -59,7 +59,7 @@ registry! {
         ShowNamespace, UpdateNamespace, FreezeNamespace, ThawNamespace, DeleteNamespace,
         ShowCluster, CreateJoinToken, ListJoinTokens, RevokeJoinToken, GrantJoins, ListJoins,
         ApproveJoin, RemoveNode, ListExposedVersions, CordonNode, UncordonNode, TransferLeader,
-        PromoteNode, DemoteNode, RecordDrill, PurgeCopies,
+        PromoteNode, DemoteNode, RecordDrill, RequestBackup, PurgeCopies,
         ListSuspendedCredentials, ResumeCredentials, ListAccessTombstones,
         RotateKek, ShowClusterCa, RotateClusterCa, DropFormerClusterCa, ShowOperators, RotateOperators, ListRecoveryKits,
         PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,

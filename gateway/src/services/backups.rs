@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use backup_service::{BackupHandles, BackupReason, ClusterAccess, ScheduledBackups};
 use backup_store::messages::{
-    BackupStatus, BackupView, ChainBase, ChainResponse, ChainRpc, ChainStatus,
+    BackupStatus, BackupView, ChainBase, ChainResponse, ChainRpc, ChainStatus, DestinationStatus,
 };
 use cluster_service::{
     BackupPeers, Backups, ClusterHandles, ClusterServices, NodeCondition, WarningKind,
@@ -56,6 +56,14 @@ impl ClusterAccess for Cluster {
         Box::pin(self.peers.chain_statuses())
     }
 
+    fn destination_statuses(&self) -> BoxFuture<'_, Vec<(NodeId, DestinationStatus)>> {
+        Box::pin(self.peers.destination_statuses())
+    }
+
+    fn check_destinations(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.peers.check_destinations())
+    }
+
     fn begin_backup(&self, node: NodeId) -> Call<'_, ()> {
         Box::pin(self.peers.begin_backup(node))
     }
@@ -88,8 +96,9 @@ impl ClusterAccess for Cluster {
         self.condition.is_draining()
     }
 
-    fn report_folder(&self, result: Result<(), &Error>) {
-        self.condition.warnings().report(WarningKind::BackupFolder, result);
+    fn report_destination(&self, is_folder: bool, problem: Option<String>) {
+        let kind = if is_folder { WarningKind::BackupFolder } else { WarningKind::BackupBucket };
+        self.condition.warnings().report(kind, problem.map_or(Ok(()), Err));
     }
 
     fn report_audit_archive(&self, result: std::io::Result<()>) {
@@ -104,6 +113,10 @@ impl Backups for LocalBackups {
 
     fn newest_unrecorded(&self) -> Option<BackupRecord> {
         self.0.newest_unrecorded()
+    }
+
+    fn check_destinations(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.check_destinations())
     }
 
     fn view(&self) -> BoxFuture<'_, Option<BackupView>> {

@@ -101,7 +101,8 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         let identities = backup_source::identities(&identity)?;
         let scratch = || backup_source::scratch_file(&disk);
         let (mut backup, mut coverage) =
-            backup_source::read(&from, &identities, restore.state, Purpose::Restore, &scratch).map_err(text)?;
+            backup_source::read(&from, &identities, restore.state, Purpose::Restore, &scratch)
+                .map_err(text)?;
         let import = match audit.or_else(|| place_beside(&from)) {
             _ if restore.no_audit => Err("--no-audit was given".to_owned()),
             None => Err("--audit must name the archive of a backup on standard input".to_owned()),

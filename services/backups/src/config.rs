@@ -1,6 +1,7 @@
 //! A node's configuration for scheduled and continuous backup.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// How long a folder may take to list its files or to store an increment.
-const FOLDER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const FOLDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A call to a network share that hangs cannot be cancelled, so this limits the threads it can take.
-static BLOCKING_CALLS: Semaphore = Semaphore::const_new(32);
+static BLOCKING_CALLS: Semaphore = Semaphore::const_new(1_000);
 
 /// A node's configuration for scheduled backups.
 #[derive(Clone, Debug)]
@@ -45,13 +46,21 @@ impl BackupSchedule {
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
         let limit = self.destination.as_folder().map_or(Duration::MAX, |_| FOLDER_TIMEOUT);
-        let timed_out =
-            |_| Error::Internal(format!("{}: no response within {limit:?}", self.destination));
+        self.run_within(limit, work).await
+    }
+
+    /// Like [`Self::run_blocking`], but stops waiting after `limit`.
+    pub(crate) async fn run_within<T: Send + 'static>(
+        self: &Arc<Self>,
+        limit: Duration,
+        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let timed_out = |_| self.error(&format_args!("no response within {} s", limit.as_secs()));
         timeout(limit, self.run_blocking(work)).await.map_err(timed_out)?
     }
 
-    /// Runs I/O on a blocking thread, so that a destination that hangs delays no other task. An
-    /// error names the destination.
+    /// Runs I/O on a thread of its own, so that a destination that hangs delays neither other tasks
+    /// nor the node's exit. An error names the destination. The caller must limit the wait.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
@@ -64,8 +73,12 @@ impl BackupSchedule {
             let done = panics::contain(|| work(&schedule));
             drop(sender.send(done.unwrap_or_else(|panicked| Err(io::Error::other(panicked)))));
         });
-        tokio::task::spawn_blocking(task);
-        let result = result.await.map_err(|_| Error::ShuttingDown)?;
-        result.map_err(|error| Error::Internal(format!("{}: {error}", self.destination)))
+        let thread = std::thread::Builder::new().name("backup".into());
+        thread.spawn(task).map_err(|error| self.error(&error))?;
+        result.await.map_err(|_| Error::ShuttingDown)?.map_err(|error| self.error(&error))
+    }
+
+    pub(crate) fn error(&self, cause: &dyn Display) -> Error {
+        Error::Internal(format!("{}: {cause}", self.destination))
     }
 }

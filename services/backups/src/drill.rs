@@ -23,13 +23,16 @@ impl BackupService {
         let permit = requests.authorize::<ChangeCluster>(context).await?;
         let lineage = self.handles.local.lineage();
         let result = parse(reported, lineage)?;
-        let done = match reported.target.as_ref().map(parse_target).transpose()? {
+        // The drill may have read the host's disk instead of the folder that belongs at that path.
+        let is_confirmed = self.state()?.chain.is_none_or(|chain| chain.is_confirmed);
+        let tested = reported.target.clone().filter(|_| is_confirmed);
+        let done = match tested.as_ref().map(parse_target).transpose()? {
             Some(target) => {
                 requests.commit(context, permit, RecordTargetDrill { result, target }).await?
             }
             None => requests.commit(context, permit, result).await?,
         };
-        Ok(done.map(|drill| render(drill, reported.target.clone(), lineage)))
+        Ok(done.map(|drill| render(drill, tested, lineage)))
     }
 
     /// Adds the drills in this node's state to a report. The caller must be authorized already.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use backup_store::messages::{BackupStatus, ChainBase, ChainRpc, ChainStatus};
+use backup_store::messages::{BackupStatus, ChainBase, ChainRpc, ChainStatus, DestinationStatus};
 use futures_util::future::BoxFuture;
 use model::BackupRecord;
 use model_types::NodeId;
@@ -37,6 +37,10 @@ pub trait ClusterAccess: Debug + Send + Sync {
     fn backup_statuses(&self) -> BoxFuture<'_, Vec<(NodeId, BackupStatus)>>;
     /// Polls the other members, and omits those that do not respond.
     fn chain_statuses(&self) -> BoxFuture<'_, Vec<(NodeId, ChainStatus)>>;
+    /// Polls the other members, and omits those that do not respond.
+    fn destination_statuses(&self) -> BoxFuture<'_, Vec<(NodeId, DestinationStatus)>>;
+    /// Sends [`ChainRpc::Check`] to the other members.
+    fn check_destinations(&self) -> BoxFuture<'_, ()>;
     /// Asks a member to start a scheduled backup.
     fn begin_backup(&self, node: NodeId) -> Call<'_, ()>;
     /// Asks the leader to commit the record of one of this node's backups.
@@ -52,8 +56,8 @@ pub trait ClusterAccess: Debug + Send + Sync {
     /// The members that this node has seen diverge, each with this node's log index at that time.
     fn diverged_members(&self) -> BTreeMap<NodeId, u64>;
     fn is_draining(&self) -> bool;
-    /// Raises or clears this node's warning about its backup folder.
-    fn report_folder(&self, result: Result<(), &Error>);
+    /// Raises or clears this node's warning about its backup folder or bucket.
+    fn report_destination(&self, is_folder: bool, problem: Option<String>);
     /// Raises or clears this node's warning about archiving the audit log.
     fn report_audit_archive(&self, result: std::io::Result<()>);
 }

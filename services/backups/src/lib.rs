@@ -1,10 +1,11 @@
 //! Backups: streamed to a caller, or written to a folder or a bucket as full backups and increments.
+//!
+//! `step` makes the decisions. `schedule` and `member` run its steps, and perform their actions.
 #![forbid(unsafe_code)]
 
 mod archives;
 mod config;
 mod drill;
-mod due;
 mod full;
 mod handles;
 mod increments;
@@ -12,7 +13,10 @@ mod inventory;
 mod member;
 mod metrics;
 mod recorder;
+mod request;
 mod schedule;
+mod sharing;
+mod step;
 mod stream;
 mod view;
 
@@ -22,9 +26,9 @@ pub use archives::{AuditArchive, subtract};
 pub use config::BackupSchedule;
 pub use drill::render_target;
 pub use handles::{BackupHandles, ClusterAccess};
-pub use member::BackupReason;
 pub use metrics::METRICS;
 pub use schedule::ScheduledBackups;
+pub use step::BackupReason;
 pub use stream::{BackupService, BackupStream};
 
 /// Ignores poisoning. The guarded values are replaced whole, so a panic cannot leave one half updated.

@@ -8,16 +8,16 @@ telemetry::label! {
 }
 
 telemetry::metrics! {
-    /// When this node last wrote and read back a scheduled backup, in Unix time; 0 if never.
+    /// The time of the newest scheduled backup in this node's destination, in Unix time; 0 if there is none.
     BACKUP_LAST_VERIFIED: Gauge = "strongroom_backup_last_verified_timestamp_seconds";
-    /// When any node last verified a scheduled backup, in Unix time; 0 if never. Only on nodes that
+    /// The time of the cluster's newest scheduled backup, in Unix time; 0 if there is none. Only on nodes that
     /// are configured to make backups.
     BACKUP_NEWEST: Gauge = "strongroom_backup_newest_timestamp_seconds";
     /// How often the cluster makes a backup, on nodes that are configured to make them.
     BACKUP_INTERVAL: Gauge = "strongroom_backup_interval_seconds";
     /// Scheduled backups that failed on this node.
     BACKUP_FAILURES: Counter = "strongroom_backup_failures_total";
-    /// The duration of scheduled backups, including the time to read them back.
+    /// The duration of scheduled backups, including their verification.
     BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
     /// The age of the oldest change to keys or access that is not in a stored backup or increment; 0
     /// if there is none. Only with continuous backup or `backup_before_use`.
@@ -29,7 +29,7 @@ telemetry::metrics! {
     BACKUP_INCREMENTS: Counter = "strongroom_backup_increments_total";
     /// This node's failed attempts to store an increment or to list its chain.
     BACKUP_INCREMENT_FAILURES: Counter = "strongroom_backup_increment_failures_total";
-    /// How often this node found that files of the current chain had disappeared.
+    /// How often this node found that files of the current chain had disappeared or were replaced.
     BACKUP_CHAINS_LOST: Counter = "strongroom_backup_chains_lost_total";
     /// Backup downloads from this node, by outcome: `whole` (completed) or `broken` (interrupted).
     BACKUP_STREAMS: StaticVec<DownloadOutcome, Counter> = "strongroom_backup_streams_total";

@@ -11,8 +11,8 @@ use std::time::Duration;
 use backup_store::BackupName;
 use backup_store::messages::{ChainReport, ChainRpc, VerifiedBackup};
 use model::{
-    BackupContents, BackupKind, BackupRecord, RecordBackup, RecordBackupChain,
-    RecordBackupProgress, Reject, SuccessionCause, view,
+    BackupContents, BackupKind, BackupRecord, Change, RecordBackup, RecordBackupChain,
+    RecordBackupDestination, RecordBackupProgress, Reject, SuccessionCause, view,
 };
 use model_types::{ClusterId, Lineage, NodeId, Time};
 use pipeline::Error;
@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::handles::Handles;
 use crate::lock;
+use crate::step::BackupState;
 
 /// How long a backup waits for its record to commit.
 const COMMIT_WAIT: Duration = Duration::from_secs(2);
@@ -28,17 +29,20 @@ const COMMIT_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const PENDING_MAX: usize = 10_000;
+const PAGE_SIZE: usize = 1_000;
 
 /// Sends the records of backups to the leader.
 #[derive(Debug)]
 pub(crate) struct BackupRecorder {
     handles: Handles,
     pending: Mutex<VecDeque<BackupRecord>>,
+    /// The last result of [`Self::newest_scheduled`], from which the next search continues.
+    newest_scheduled: Mutex<Option<BackupRecord>>,
 }
 
 impl BackupRecorder {
     pub(crate) fn new(handles: Handles) -> Self {
-        Self { handles, pending: Mutex::default() }
+        Self { handles, pending: Mutex::default(), newest_scheduled: Mutex::default() }
     }
 
     /// Commits a record, or leaves it to the background task if that fails or takes long.
@@ -53,6 +57,11 @@ impl BackupRecorder {
             return;
         }
         let mut pending = lock(&self.pending);
+        if backup.contents.is_none()
+            && pending.iter().any(|known| known.id == backup.id && known.kind == backup.kind)
+        {
+            return;
+        }
         pending.push_back(backup);
         if pending.len() > PENDING_MAX {
             let dropped = pending.pop_front();
@@ -66,6 +75,44 @@ impl BackupRecorder {
         let pending = lock(&self.pending);
         let own = pending.iter().filter(|backup| backup.is_complete() && backup.cluster == cluster);
         own.max_by_key(|backup| backup.recency()).cloned()
+    }
+
+    /// Returns the record of this cluster's newest scheduled backup that counts.
+    pub(crate) fn newest_scheduled(
+        &self,
+        state: &BackupState,
+    ) -> Result<Option<BackupRecord>, Error> {
+        let mut newest = lock(&self.newest_scheduled);
+        self.handles.local.read(|view| {
+            // A restored cluster would otherwise search all of its predecessors' records each time.
+            if state.newest_backup_index == 0 {
+                return Ok(None);
+            }
+            // A backup is recorded before its chain is.
+            if let Some(known) = &*newest
+                && view::is_chain_unconfirmed(view, known.index)?
+            {
+                *newest = None;
+            }
+            let mut after = newest.clone();
+            loop {
+                let page = view::backups(view, after.as_ref(), PAGE_SIZE)?;
+                for backup in &page {
+                    if (backup.kind, backup.cluster) == (BackupKind::Scheduled, state.cluster)
+                        && state.newest([file_of(backup)]).is_some()
+                        && !view::is_chain_unconfirmed(view, backup.index)?
+                    {
+                        *newest = Some(backup.clone());
+                    }
+                }
+                if page.len() < PAGE_SIZE {
+                    // The node that wrote the backup may have completed its record since.
+                    let current = newest.as_ref().map(|known| view::stored_backup(view, known));
+                    return Ok(current.transpose()?.flatten());
+                }
+                after = page.into_iter().next_back();
+            }
+        })
     }
 
     /// Background task that sends the pending records, oldest first.
@@ -102,7 +149,11 @@ impl BackupRecorder {
         }
         match self.handles.cluster.leader()? {
             leader if leader == local.node_id() => self.commit(leader, backup.clone()).await,
-            leader => self.handles.cluster.record_backup(leader, backup.clone()).await,
+            leader => {
+                self.handles.cluster.record_backup(leader, backup.clone()).await?;
+                // Only the record tells this node that the file in a bucket is its cluster's.
+                self.handles.cluster.catch_up(Instant::now() + COMMIT_WAIT).await
+            }
         }
     }
 
@@ -143,8 +194,10 @@ impl BackupRecorder {
         file: &VerifiedBackup,
     ) -> Result<Option<ClusterId>, Error> {
         let backup = self.describe_file(file, self.cluster()?);
+        // A record leaves the queue only after it is committed, so look there first.
+        let pending = lock(&self.pending).iter().rfind(|known| known.id == backup.id).cloned();
         let stored = self.handles.local.read(|view| view::stored_backup(view, &backup))?;
-        Ok(stored.map(|stored| stored.cluster))
+        Ok(pending.or(stored).map(|known| known.cluster))
     }
 
     /// Infers the cluster of a scheduled backup from before release 0.5, whose file names none.
@@ -164,6 +217,19 @@ impl BackupRecorder {
 
     /// Commits a report about a chain, and waits until this node has applied it.
     pub(crate) async fn report_chain(&self, report: ChainReport) -> Result<(), Error> {
+        let change = match &report {
+            ChainReport::Destination(report) => Some(RecordBackupDestination(report.clone())),
+            ChainReport::Begun(_) | ChainReport::Stored(_) => None,
+        };
+        // Until every member is upgraded, the cluster remembers nothing about destinations.
+        let format = self
+            .handles
+            .local
+            .read(|view| view::cluster(view))?
+            .map_or(0, |cluster| cluster.format);
+        if change.is_some_and(|change| Change::from(change).check_format(format).is_err()) {
+            return Ok(());
+        }
         let cluster = &self.handles.cluster;
         let leader = cluster.leader()?;
         if leader == self.handles.local.node_id() {
@@ -187,6 +253,9 @@ impl BackupRecorder {
             }
             ChainReport::Stored(head) => {
                 system.propose(RecordBackupProgress(head), deadline).await?
+            }
+            ChainReport::Destination(report) => {
+                system.propose(RecordBackupDestination(report), deadline).await?
             }
         };
         match outcome {
@@ -216,6 +285,11 @@ impl BackupRecorder {
         let cluster = self.handles.local.read(|view| view::cluster(view))?;
         Ok(cluster.ok_or(Reject::Uninitialised)?.id)
     }
+}
+
+/// Describes a recorded backup. The record does not have its size.
+pub(crate) fn file_of(backup: &BackupRecord) -> VerifiedBackup {
+    VerifiedBackup { at: backup.at, index: backup.index, bytes: 0 }
 }
 
 /// Reads the covering kits from the snapshot itself, because the state may have moved on. If the

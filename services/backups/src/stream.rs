@@ -7,7 +7,7 @@
 
 use std::io;
 use std::io::Write;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crypto::backup::{EncryptingWriter, Recipient, RecipientListError, check_recipients};
@@ -21,9 +21,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use transport::Bytes;
 
+use crate::config::BackupSchedule;
 use crate::handles::Handles;
 use crate::metrics::{BACKUP_STREAMS, DownloadOutcome};
 use crate::recorder::{self, BackupRecorder};
+use crate::step::BackupState;
 
 /// The limit on concurrent backups per node. Each backup builds and reads a full snapshot.
 const MAX_CONCURRENT_BACKUPS: usize = 2;
@@ -44,6 +46,8 @@ const MAX_QUEUED_CHUNKS: usize = 4;
 pub struct BackupService {
     pub(crate) handles: Handles,
     pub(crate) recorder: Arc<BackupRecorder>,
+    /// Unset if this node has no backup schedule.
+    pub(crate) schedule: Arc<OnceLock<Arc<BackupSchedule>>>,
     /// Limits the number of concurrent backups.
     running: Arc<Semaphore>,
 }
@@ -80,8 +84,14 @@ impl BackupService {
         Self {
             recorder: Arc::new(BackupRecorder::new(handles.clone())),
             handles,
+            schedule: Arc::default(),
             running: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)),
         }
+    }
+
+    /// Reads what this node's replica says about backups.
+    pub(crate) fn state(&self) -> Result<BackupState, Error> {
+        self.handles.local.read(|view| BackupState::read(view, view.index()))
     }
 
     pub(crate) fn check_not_diverged(&self) -> Result<(), Error> {

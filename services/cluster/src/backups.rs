@@ -5,7 +5,9 @@ use std::fmt::Debug;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use backup_store::messages::{BackupStatus, BackupView, ChainResponse, ChainRpc, ChainStatus};
+use backup_store::messages::{
+    BackupStatus, BackupView, ChainResponse, ChainRpc, ChainStatus, DestinationStatus,
+};
 use futures_util::future::BoxFuture;
 use model::BackupRecord;
 use model_types::NodeId;
@@ -27,6 +29,8 @@ pub trait Backups: Debug + Send + Sync {
     fn status(&self) -> BackupStatus;
     /// This node's newest complete backup that is not in the replicated state yet.
     fn newest_unrecorded(&self) -> Option<BackupRecord>;
+    /// Has the members check their destinations, so that the status that follows is recent.
+    fn check_destinations(&self) -> BoxFuture<'_, ()>;
     /// Polls all members. Returns `None` if no backup is configured or required.
     fn view(&self) -> BoxFuture<'_, Option<BackupView>>;
     /// Fails unless the voters share one destination, as `backup_before_use` requires.
@@ -91,6 +95,16 @@ impl BackupPeers {
 
     pub async fn chain_statuses(&self) -> Vec<(NodeId, ChainStatus)> {
         self.client.broadcast_rpc(|| PeerRpc::Chain(ChainRpc::Status), BROADCAST_TIMEOUT).await
+    }
+
+    pub async fn destination_statuses(&self) -> Vec<(NodeId, DestinationStatus)> {
+        self.client.broadcast_rpc(|| PeerRpc::Chain(ChainRpc::Destination), BROADCAST_TIMEOUT).await
+    }
+
+    pub async fn check_destinations(&self) {
+        self.client
+            .broadcast_rpc::<()>(|| PeerRpc::Chain(ChainRpc::Check), BROADCAST_TIMEOUT)
+            .await;
     }
 
     pub async fn begin_backup(&self, node: NodeId) -> Result<(), Error> {

@@ -2,7 +2,7 @@
 
 use backup_store::Drills;
 use backup_store::messages::{BackupView, ContinuousView};
-use model::{BackupRecord, BackupTarget, ToleratedFailures};
+use model::{BackupLoss, BackupRecord, BackupTarget, ToleratedFailures};
 use model_types::{ClusterId, KitId, Minting, NodeId, Span, Time, TokenId};
 use trust::Operators;
 use values::KekProtection;
@@ -28,6 +28,9 @@ pub(crate) struct Facts {
     pub(crate) backup_failure: Option<(NodeId, String)>,
     pub(crate) continuous: Option<ContinuousView>,
     pub(crate) foreign_backups: Vec<ForeignBackups>,
+    /// Whether the current chain is in a folder that has none of the earlier backups.
+    pub(crate) is_chain_unconfirmed: bool,
+    pub(crate) backup_loss: Option<BackupLoss>,
     pub(crate) backup_before_use: bool,
     pub(crate) drills: Drills,
     pub(crate) backup_targets: Vec<(BackupTarget, Vec<NodeId>)>,
@@ -136,5 +139,6 @@ impl Facts {
         self.continuous
             .as_ref()
             .filter(|chain| chain.complete_at.is_some() && chain.lag <= BACKUP_LAG_MAX)
+            .filter(|_| !self.is_chain_unconfirmed)
     }
 }

@@ -28,6 +28,8 @@ pub(crate) fn findings(facts: &Facts) -> Vec<Finding> {
         backups::backup_coverage,
         backups::backup_failure,
         backups::lag,
+        backups::emptied_folder,
+        backups::lost_files,
         backups::blocked_material,
         backups::linked_keys,
         backup_keys::differing_targets,
@@ -95,6 +97,10 @@ fn member_warning(name: &str, line: &str) -> Finding {
     if let Some(cause) = cause("hsm.seal") {
         let message = format!("Do not stop {name} before you repair its seal: {cause}.");
         return serious("seal", &message, &PROBE_HSM.replace("probe", "reseal"));
+    }
+    if let Some(cause) = cause("backup.folder").or_else(|| cause("backup.s3")) {
+        let message = format!("Node {name} cannot store backups: {cause}.");
+        return warning("backup_destination", &message, STATUS);
     }
     for (setting, id) in [
         ("hsm.mismatch", "hsm_mismatch"),
@@ -262,9 +268,10 @@ fn operator_threshold(facts: &Facts) -> Option<Finding> {
 fn audit_sink(facts: &Facts) -> Option<Finding> {
     // Without a schedule, operators copy both backups and files off the hosts by means that no node sees.
     if facts.backup_interval.is_some() && !facts.has_audit_archive && !facts.has_remote_sink {
-        let message = "The audit log would be lost with the nodes. The leader has not confirmed that \
-                       the backups archive it, and a file sink stays on its host. Turn on or repair \
-                       `backup.audit`, or send all records to another system.";
+        let message = "The audit log would be lost with the nodes, unless the backups archive it. No \
+                       node has confirmed that, which takes some seconds after a restart. Turn on or \
+                       repair `backup.audit`, or send all records to another system: a file sink \
+                       stays on its host.";
         let fix = "strongroom audit sinks add siem --kind syslog --address siem.example:6514 --tls";
         return Some(warning("no_audit_sink", message, fix));
     }

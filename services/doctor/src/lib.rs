@@ -117,6 +117,11 @@ impl Doctor {
                     .and_then(|backups| backups.continuous.clone())
                     .filter(|chain| chain.destination.is_some()),
                 foreign_backups: foreign.collect(),
+                is_chain_unconfirmed: match view::backup_progress(authz)?.and_then(|all| all.head) {
+                    Some(head) => view::is_chain_unconfirmed(authz, head.base_index)?,
+                    None => false,
+                },
+                backup_loss: view::backup_loss(authz)?,
                 backup_before_use: view::backup_before_use(authz)?,
                 drills: Drills::read(authz, backups, self.local.now())?,
                 backup_targets: backups.map(|backups| backups.targets.clone()).unwrap_or_default(),

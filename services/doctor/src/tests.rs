@@ -54,6 +54,8 @@ fn healthy() -> Facts {
         backup_failure: None,
         continuous: None,
         foreign_backups: Vec::new(),
+        is_chain_unconfirmed: false,
+        backup_loss: None,
         backup_before_use: false,
         drills: Drills {
             cluster: Some(cluster),
@@ -130,6 +132,11 @@ fn chain(facts: &mut Facts) -> &mut ContinuousView {
     })
 }
 
+fn lose_files(facts: &mut Facts, day: u64) {
+    facts.backup_loss =
+        Some(model::BackupLoss { at: Time(day * DAY), destination: "s3://b".into() });
+}
+
 fn drill(facts: &mut Facts) -> &mut Drill {
     facts.drills.last.as_mut().unwrap()
 }
@@ -182,6 +189,12 @@ const CASES: &[Case] = &[
     ("serious no_backup", "keygen", |facts| { chain(facts).complete_at = None; facts.backup = None; }),
     ("serious backup_behind", "cannot be used", |facts| { chain(facts).lag = Span(DAY); facts.backup_before_use = true; }),
     ("serious backup_behind", "86400 seconds", |facts| { chain(facts).lag = Span(DAY); backup(facts).contents = None; }),
+    ("serious no_backup", "is unknown", |facts| backup(facts).at = Time(1365 * DAY)),
+    ("warning backup_destination", "kms-1 cannot store backups: 403", |facts| facts.members[0].warnings.push("`backup.s3`: 403".into())),
+    ("serious backup_folder_emptied", "--new-folder", |facts| { chain(facts).lag = Span(DAY); facts.is_chain_unconfirmed = true; }),
+    ("warning backup_files_lost", "in s3://b", |facts| lose_files(facts, 993)),
+    ("", "", |facts| lose_files(facts, 992)),
+    ("", "", |facts| { lose_files(facts, 993); drill(facts).at = NOW; }),
     ("warning backup_behind", "SlowDown", |facts| chain(facts).failure = Some("SlowDown".into())),
     ("warning backup_not_covered", "newest increment", |facts| chain(facts).is_recoverable = false),
     ("serious new_keys_blocked", "no node writes", |facts| facts.backup_before_use = true),

@@ -3,7 +3,7 @@
 
 use axum::body::Body;
 use futures_util::stream;
-use gateway::requests::{ListTombstones, RecordDrill};
+use gateway::requests::{ListTombstones, RecordDrill, RequestBackup};
 use gateway::{Dispatcher, Services, TombstonePage};
 use model::{MaterialId, Phase, Tombstone, TombstoneState};
 
@@ -36,6 +36,12 @@ pub(crate) async fn create(
             Some((chunk, backup))
         })),
     })
+}
+
+pub(crate) async fn request(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::RequestBackup { new_folder } = call.json_or_default()?;
+    let requested = dispatcher.dispatch(&call.request, &RequestBackup { new_folder }).await?;
+    Reply::from_change(requested, |index| Reply::json(&wire::RequestedBackup { index }))
 }
 
 pub(crate) async fn record_drill(

@@ -172,7 +172,8 @@ fn backups(view: BackupView, nodes: &[NodeView]) -> wire::BackupStatus {
     wire::BackupStatus {
         last_verified_at: last.map(|last| render::time(last.at)),
         index: last.map(|last| last.index),
-        bytes: last.map(|last| last.bytes),
+        bytes: last.map(|last| last.bytes).filter(|bytes| *bytes > 0),
+        file: view.file,
         node: node.map(|node| node.0),
         running: view.running.map(|node| node.0),
         failure: view.failed.map(|(node, reason)| format!("{}: {reason}", label(node))),

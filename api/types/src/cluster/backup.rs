@@ -16,11 +16,31 @@ pub struct MakeBackup {
     pub recipients: Vec<String>,
 }
 
+/// A request to store a full backup in the nodes' configured destination.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RequestBackup {
+    /// Confirms that the earlier backups were removed from the backup folder on purpose. Until then,
+    /// nothing in an emptied folder counts as backed up, because it may be unmounted.
+    #[serde(default)]
+    pub new_folder: bool,
+}
+
+/// A full backup that the cluster has been asked for.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RequestedBackup {
+    /// The backup is stored when `backups.index` in the cluster's status reaches this index.
+    pub index: u64,
+}
+
 /// The state of the scheduled backups.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BackupStatus {
-    /// When the newest backup was written and then verified by reading it back.
+    /// The cluster time of the newest backup that was stored, and verified by reading it back or by
+    /// its checksum in the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified_at: Option<Time>,
     /// The index of the last Raft log entry in the newest backup.
@@ -28,6 +48,9 @@ pub struct BackupStatus {
     pub index: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// The name of the newest backup in its folder or bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// The node that wrote the newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
@@ -37,7 +60,7 @@ pub struct BackupStatus {
     /// Why the last scheduled backup failed. Absent if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Absent unless a node is configured to write increments and the cluster has state format 7.
+    /// Absent unless a node is configured to write increments, or `backup_before_use` is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<ContinuousBackup>,
     /// The nodes whose folders have backups of a predecessor or successor of this cluster.
@@ -92,11 +115,13 @@ impl ContinuousBackup {
     pub fn describe(&self) -> String {
         let mut parts = vec![match (self.complete_at, self.lag_seconds) {
             (None, _) => "waiting for the first full backup".to_owned(),
+            (Some(_), 0) if self.failure.is_some() => format!("stopped at index {}", self.index),
             (Some(_), 0) => format!("up to date at index {}", self.index),
             (Some(at), lag) => format!("{lag} s behind, complete up to {at}"),
         }];
         parts.extend(self.destination.as_ref().map(|destination| format!("in {destination}")));
-        if self.complete_at.is_some() && !self.recoverable {
+        // A chain that is lost or does not count is not recoverable either, whatever the kits.
+        if self.complete_at.is_some() && !self.recoverable && self.failure.is_none() {
             parts.push("no recovery kit can open it".to_owned());
         }
         parts

@@ -328,6 +328,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom backup keygen --out backup.key > backup.pub",
             "strongroom backup --recipients-file backup.pub --out strongroom.backup",
             "strongroom backup verify strongroom.backup --identity backup.key",
+            "strongroom backup now",
         ],
     ),
     (

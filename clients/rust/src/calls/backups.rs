@@ -1,7 +1,10 @@
 //! API calls for backups, and for tombstones: the list of disabled and destroyed keys, which keeps
 //! a restore from making them usable again.
 
-use wire::{AccessTombstones, Drill, DrillResult, MakeBackup, Page, Tombstones};
+use wire::{
+    AccessTombstones, Drill, DrillResult, MakeBackup, Page, RequestBackup, RequestedBackup,
+    Tombstones,
+};
 
 use super::{Call, with_page};
 use crate::{Client, Download, Error, Request};
@@ -16,6 +19,11 @@ impl Client {
             request = request.query("file", file);
         }
         self.download(request.json(body)?).await
+    }
+
+    /// Asks the cluster to store a full backup in its configured destination, and does not wait for it.
+    pub fn request_backup(&self, body: &RequestBackup) -> Call<'_, RequestedBackup> {
+        self.value(self.post_request("/v1/cluster/backup/now".into(), body))
     }
 
     /// Lists the revocations of access that a restore must repeat, fetching every page.

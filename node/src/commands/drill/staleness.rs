@@ -4,7 +4,6 @@
 
 use std::path::Path;
 
-use model_types::ClusterId;
 use wire::{ClusterStatus, Time};
 
 use crate::commands::backup_source::is_in_future;
@@ -41,10 +40,6 @@ impl LiveBackup {
             complete_at: chain.as_ref().and_then(|chain| chain.complete_at),
             destination: chain.and_then(|chain| chain.destination),
         }
-    }
-
-    pub(super) fn cluster(&self) -> Option<ClusterId> {
-        ClusterId::parse(&self.cluster_id)
     }
 
     /// Whether `source` names the destination itself, instead of a copy.

@@ -1,6 +1,6 @@
 //! Pins the bytes of the messages that nodes exchange to join, monitor and leave a cluster.
 
-use backup_store::messages::{ChainResponse, ChainStatus};
+use backup_store::messages::{ChainResponse, ChainStatus, DestinationStatus};
 use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,6 +53,7 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<ChainStatus>>("rpc.chain_status.response");
     suite.message::<RpcResponse<Option<bool>>>("rpc.sees_chain.response");
     suite.message::<RpcResponse<bool>>("rpc.shares_chain.response");
+    suite.message::<RpcResponse<DestinationStatus>>("rpc.destination.response");
     suite.message::<RpcResponse<Vec<bool>>>("rpc.check_rewrap.response");
     suite.message::<RpcResponse<()>>("rpc.suspend_token.response");
     suite.message::<RpcResponse<()>>("rpc.reject_share.response");

@@ -167,6 +167,7 @@ impl StatusService {
         let stored = |view: &AuthorizationContext<'_>| read_state(view, &damaged);
         let ReadResponse { value: stored, index } =
             self.handles.requests.read::<ReadCluster, _>(context, stored).await?;
+        self.backups.check_destinations().await;
         let (survey, backups, formats, recoveries, leaving, warnings, log_starts) = tokio::join!(
             self.status_poller.survey(),
             self.backups.view(),

@@ -1,5 +1,6 @@
 //! The findings about full backups and increments.
 
+use model::CLOCK_JUMP_MAX;
 use model_types::{NodeId, Span};
 use values::Finding;
 
@@ -8,6 +9,8 @@ use crate::facts::{BACKUP_LAG_MAX, Facts, ForeignBackups};
 use crate::fixes::{self, STATUS};
 
 const BACKUP_AGE_MAX: Span = Span::from_hours(2 * 24);
+/// How long lost files are reported, unless a drill passes earlier.
+const LOSS_AGE_MAX: Span = Span::from_hours(7 * 24);
 
 pub(super) fn recent_backup(facts: &Facts) -> Option<Finding> {
     if facts.current_chain().is_some() {
@@ -17,6 +20,12 @@ pub(super) fn recent_backup(facts: &Facts) -> Option<Finding> {
         Span(facts.backup_interval.map_or(0, |interval| interval.0.saturating_mul(2)));
     let problem = match &facts.backup {
         None => "No backup of this cluster is known".to_owned(),
+        Some(backup) if backup.at > facts.now.plus(CLOCK_JUMP_MAX) => {
+            format!(
+                "The age of the last backup is unknown, because it is dated {}",
+                time(backup.at)
+            )
+        }
         Some(backup) if facts.now <= backup.at.plus(BACKUP_AGE_MAX.max(two_intervals)) => {
             return None;
         }
@@ -66,7 +75,7 @@ pub(super) fn backup_failure(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn lag(facts: &Facts) -> Option<Finding> {
     const ID: &str = "backup_behind";
-    let chain = facts.continuous.as_ref()?;
+    let chain = facts.continuous.as_ref().filter(|_| !facts.is_chain_unconfirmed)?;
     let writer = chain.writer.map_or("the nodes", |node| member_name(facts, node));
     let mut advice = match (&chain.failure, chain.complete_at) {
         (Some(cause), _) => format!("Remove the cause: {cause}."),
@@ -90,6 +99,37 @@ pub(super) fn lag(facts: &Facts) -> Option<Finding> {
     Some(serious(ID, &message, STATUS))
 }
 
+pub(super) fn emptied_folder(facts: &Facts) -> Option<Finding> {
+    let chain = facts.continuous.as_ref().filter(|_| facts.is_chain_unconfirmed)?;
+    let message = format!(
+        "The backup folder {} has none of this cluster's earlier backups, so nothing in it counts as \
+         backed up. Mount it again. If the backups were removed on purpose, run `strongroom backup \
+         now --new-folder`.",
+        chain.destination.as_ref()?
+    );
+    Some(serious("backup_folder_emptied", &message, STATUS))
+}
+
+pub(super) fn lost_files(facts: &Facts) -> Option<Finding> {
+    let loss = facts.backup_loss.as_ref().filter(|loss| facts.now <= loss.at.plus(LOSS_AGE_MAX))?;
+    if facts
+        .drills
+        .last
+        .as_ref()
+        .is_some_and(|drill| drill.result.has_passed() && drill.at > loss.at)
+    {
+        return None;
+    }
+    let message = format!(
+        "Files of the current backup were found missing or replaced in {} at {}. The cluster takes \
+         a new full backup by itself, but earlier states may be lost. Check who can change files \
+         there, and any lifecycle rules. Then run a drill.",
+        loss.destination,
+        time(loss.at)
+    );
+    Some(warning("backup_files_lost", &message, STATUS))
+}
+
 pub(super) fn blocked_material(facts: &Facts) -> Option<Finding> {
     let cause = match &facts.continuous {
         None => {
@@ -97,6 +137,10 @@ pub(super) fn blocked_material(facts: &Facts) -> Option<Finding> {
         }
         Some(chain) if chain.complete_at.is_none() => {
             "no scheduled full backup of this cluster is stored yet"
+        }
+        Some(_) if facts.is_chain_unconfirmed => "the backup folder may be unmounted",
+        Some(chain) if !chain.is_recoverable && chain.failure.is_some() => {
+            "the continuous backup is failing"
         }
         Some(chain) if !chain.is_recoverable => {
             "no recovery kit can open the continuous backup. A new kit can once all keys are rewrapped"

@@ -9,8 +9,15 @@ use std::io;
 use model::ChainHead;
 use model_types::ClusterId;
 
-use crate::destination::Destination;
+use crate::destination::{Destination, Entry};
 use crate::names::{ChainName, IncrementName, ShortHash, shorten};
+
+/// An increment as it was stored.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct StoredIncrement {
+    pub name: IncrementName,
+    pub bytes: u64,
+}
 
 /// The increments that are connected to a full backup without a gap.
 #[derive(Debug, Default)]
@@ -34,7 +41,10 @@ impl Linked {
 
     /// Returns the increments that lead to the highest index, oldest first.
     pub(crate) fn longest_branch(&self) -> Vec<IncrementName> {
-        let last = self.0.values().next_back().copied();
+        self.branch_to(self.0.values().next_back().copied())
+    }
+
+    fn branch_to(&self, last: Option<IncrementName>) -> Vec<IncrementName> {
         let mut branch: Vec<_> =
             std::iter::successors(last, |name| self.predecessor(name)).collect();
         branch.reverse();
@@ -65,19 +75,86 @@ pub fn newest_stored_index(
     Ok(newest)
 }
 
-/// Whether the destination has a chain's full backup, and every increment up to `head`.
-pub fn is_chain_stored(
+/// Checks that the destination has a chain's full backup and every increment up to `head`, with
+/// their sizes. Returns the last of these increments, or `None` if a file is missing or differs.
+pub fn check_chain(
     destination: &Destination,
     chain: ChainName,
+    base_bytes: u64,
     head: &ChainHead,
-) -> io::Result<bool> {
-    let folder = chain.to_string();
-    let root = destination.list("", Some(&chain.base.stem()))?;
-    let has = |name: &str| root.iter().any(|entry| entry.name() == name);
-    if !has(&chain.base.to_string()) || !has(&folder) {
-        return Ok(false);
+) -> io::Result<Option<StoredIncrement>> {
+    if !confirm_chain(destination, chain, base_bytes, &[])? {
+        return Ok(None);
     }
-    let files = destination.list(&folder, None)?;
-    let names = files.iter().filter_map(|entry| IncrementName::parse(entry.name()));
-    Ok(Linked::new(chain.base.index, names).contains(head.index, shorten(&head.hash)))
+    let files = found(destination.list(&chain.to_string(), None))?.unwrap_or_default();
+    let files: BTreeMap<_, _> =
+        files.iter().filter_map(|file| Some((IncrementName::parse(file.name())?, file))).collect();
+    let linked = Linked::new(chain.base.index, files.keys().copied());
+    let mut branch = Vec::new();
+    for name in linked.branch_to(linked.0.get(&(head.index, shorten(&head.hash))).copied()) {
+        let bytes = found(destination.size(files[&name]))?.unwrap_or(0);
+        branch.push(StoredIncrement { name, bytes });
+    }
+    let bytes: u64 = branch.iter().map(|increment| increment.bytes).sum();
+    Ok(branch.pop().filter(|_| bytes == head.bytes))
+}
+
+/// Whether the destination has a chain's full backup and these newest increments, with their sizes.
+/// This takes two concurrent requests to a bucket, however long the chain is.
+pub fn confirm_chain(
+    destination: &Destination,
+    chain: ChainName,
+    base_bytes: u64,
+    increments: &[StoredIncrement],
+) -> io::Result<bool> {
+    let base = [(chain.base.to_string(), base_bytes)];
+    let files: Vec<_> =
+        increments.iter().map(|file| (format!("{chain}/{}", file.name), file.bytes)).collect();
+    let has_increments = || match increments.first() {
+        Some(first) => {
+            let before = IncrementName::bound_after(first.name.index - 1);
+            has_files(destination, &chain.to_string(), &before, &files)
+        }
+        None => Ok(true),
+    };
+    std::thread::scope(|scope| {
+        let has_base = scope.spawn(|| has_files(destination, "", &chain.base.stem(), &base));
+        let has_increments = has_increments();
+        let has_base = has_base.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Ok(has_base? & has_increments?)
+    })
+}
+
+/// Whether these paths exist with these sizes. Their names in `subfolder` sort after `start_after`.
+fn has_files(
+    destination: &Destination,
+    subfolder: &str,
+    start_after: &str,
+    files: &[(String, u64)],
+) -> io::Result<bool> {
+    let entry = |(path, _): &(String, u64)| Entry { path: path.clone(), listed_bytes: 0 };
+    let entries = match destination.as_folder() {
+        Some(_) => files.iter().map(entry).collect(),
+        // Nodes need no permission to read objects, but a listing has their sizes.
+        None => destination.list(subfolder, Some(start_after))?,
+    };
+    for (path, bytes) in files {
+        let Some(entry) = entries.iter().find(|entry| entry.path == *path) else {
+            return Ok(false);
+        };
+        match found(destination.size(entry))? {
+            Some(size) if size == *bytes => {}
+            Some(_) => return Ok(false),
+            // If the folder itself is missing, the files may return with it.
+            None => return destination.list("", None).map(|_| false),
+        }
+    }
+    Ok(true)
+}
+
+fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }

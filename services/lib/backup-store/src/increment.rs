@@ -33,10 +33,10 @@ pub struct Increment {
 }
 
 /// An increment that is ready to be stored.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct EncryptedIncrement {
     /// The file's name within the subfolder of its chain.
-    pub name: String,
+    pub name: IncrementName,
     /// The SHA-256 hash of the decrypted file.
     pub hash: [u8; 32],
     pub bytes: Vec<u8>,
@@ -69,7 +69,7 @@ impl Increment {
         let hash = crypto::sha256(&plaintext);
         let mut encrypting = EncryptingWriter::start(recipients, Vec::new())?;
         encrypting.write_all(&plaintext)?;
-        let name = self.name(&hash).to_string();
+        let name = self.name(&hash);
         Ok(EncryptedIncrement { name, hash, bytes: encrypting.finish()? })
     }
 

@@ -20,11 +20,11 @@ mod names;
 mod restore;
 mod retention;
 
-pub use chain::{is_chain_stored, newest_stored_index};
+pub use chain::{StoredIncrement, check_chain, confirm_chain, newest_stored_index};
 pub use destination::{Destination, Entry, Fill, open_file, with_timeout};
 pub use drills::{DrillGap, Drills};
 pub use increment::{EncryptedIncrement, Increment, base_hash};
-pub use names::{BackupName, ChainName};
+pub use names::{BackupName, ChainName, IncrementName};
 pub use restore::{
     BackupFailure, BackupReader, ChainSummary, LoadedBackup, MissingMaterial, Progress, Relatives,
     Selection, decrypt, describe_origin,
@@ -37,7 +37,7 @@ pub fn fuzz(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     BackupName::parse(&text).is_some()
         || ChainName::parse(&text).is_some()
-        || names::IncrementName::parse(&text).is_some()
+        || IncrementName::parse(&text).is_some()
         || crypto::backup::cluster_label(&mut &*input).is_ok_and(|label| label.is_some())
         || Increment::verify(input, &model::IncrementSecret([0; 32])).is_ok()
         // The fuzzer cannot guess an authentication tag, so it would never reach the decoder.

@@ -2,13 +2,11 @@
 //!
 //! The cluster service carries them between nodes, and its golden file pins their encoding.
 
-use std::collections::BTreeMap;
-
-use model::{BackupTarget, ChainHead, ChainRecord};
+use model::{BackupTarget, ChainHead, ChainRecord, DestinationReport};
 use model_types::{NodeId, Span, Time};
 use serde::{Deserialize, Serialize};
 
-/// A backup that was written and then verified by reading it back.
+/// A backup that was stored, and verified by reading it back or by its checksum in the bucket.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct VerifiedBackup {
     pub at: Time,
@@ -28,7 +26,7 @@ pub struct BackupStatus {
 }
 
 /// Requests about the chain of increments.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum ChainRpc {
     /// Requests the receiver's [`ChainStatus`].
     Status,
@@ -45,6 +43,10 @@ pub enum ChainRpc {
     RequestIncrement { index: u64 },
     /// Asks whether the receiver has these recipients, and finds the file in its destination.
     Shares(ChainBase),
+    /// Requests the receiver's [`DestinationStatus`].
+    Destination,
+    /// Asks the receiver to check its destination, unless it has just done so.
+    Check,
 }
 
 /// The response to a [`ChainRpc`]. It is sent as the bare value, whose type the requester knows.
@@ -56,6 +58,29 @@ pub enum ChainResponse {
     /// `None` if the member writes no increments.
     SeesChain(Option<bool>),
     Shares(bool),
+    Destination(DestinationStatus),
+}
+
+/// The status of one member's destination.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct DestinationStatus {
+    pub state: DestinationState,
+    /// `None` if the member has no backup schedule.
+    pub target: Option<BackupTarget>,
+    /// Whether the member found the newest audit records there when it last looked.
+    pub has_audit_archive: bool,
+}
+
+/// What a member knows about its destination. The leader prefers the earlier variants.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
+pub enum DestinationState {
+    #[default]
+    Working,
+    /// The folder has none of the earlier backups, so it may be unmounted.
+    Emptied,
+    Failing,
+    /// The member has just started.
+    Unchecked,
 }
 
 /// The full backup that starts a chain.
@@ -70,6 +95,7 @@ pub struct ChainBase {
 pub enum ChainReport {
     Begun(Box<ChainRecord>),
     Stored(ChainHead),
+    Destination(DestinationReport),
 }
 
 /// The status of one member's destination and increments.
@@ -86,9 +112,6 @@ pub struct ChainStatus {
     pub foreign_count: u64,
     /// The first of their names.
     pub foreign_names: Vec<String>,
-    /// `None` if the member has no backup schedule, or runs release 0.5.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub target: Option<Box<BackupTarget>>,
 }
 
 /// Why a chain's writer cannot extend it.
@@ -103,7 +126,11 @@ pub struct WriterFailure {
 /// The status of scheduled backups across the cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct BackupView {
+    /// The size is 0 if no member that responds has the file.
     pub last: Option<(NodeId, VerifiedBackup)>,
+    /// The name of `last`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     pub running: Option<NodeId>,
     /// The most recent failure, unless a backup has succeeded since.
     pub failed: Option<(NodeId, String)>,
@@ -114,7 +141,7 @@ pub struct BackupView {
     /// number and the first names. Retention never deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_backups: Vec<(NodeId, u64, Vec<String>)>,
-    /// Whether the leader found the newest audit records in its destination when it last looked.
+    /// Whether a member found the newest audit records in its destination when it last looked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_audit_archive: bool,
     /// The members that report each target. There are several if their configurations differ.
@@ -140,17 +167,6 @@ pub struct ContinuousView {
     /// The number of increments in the current chain.
     pub increments: u64,
     pub failure: Option<String>,
-}
-
-/// Computes [`BackupView::targets`].
-pub fn group_by_target(statuses: &[(NodeId, ChainStatus)]) -> Vec<(BackupTarget, Vec<NodeId>)> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for (node, status) in statuses {
-        if let Some(target) = &status.target {
-            groups.entry(BackupTarget::clone(target)).or_default().push(*node);
-        }
-    }
-    groups.into_iter().collect()
 }
 
 impl ChainStatus {

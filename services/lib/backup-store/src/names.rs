@@ -35,15 +35,15 @@ pub struct ChainName {
 /// The name of an increment: `<index>-<after>-<time>-<previous>-<hash>.increment`. The hash keeps
 /// two writers from choosing the same name.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) struct IncrementName {
+pub struct IncrementName {
     /// The last log index that the increment includes.
-    pub(crate) index: u64,
+    pub index: u64,
     /// The last log index of its predecessor.
-    pub(crate) after: u64,
+    pub after: u64,
     /// The replicated clock at `index`.
-    pub(crate) at: Time,
-    pub(crate) previous: ShortHash,
-    pub(crate) hash: ShortHash,
+    pub at: Time,
+    pub previous: ShortHash,
+    pub hash: ShortHash,
 }
 
 impl BackupName {

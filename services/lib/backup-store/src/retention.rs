@@ -1,10 +1,15 @@
 //! Decides which of a cluster's own backups to delete from a folder.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use model_types::Time;
 
 use crate::names::BackupName;
+
+/// A folder holds at most this many backups for each one that it must keep. Only a cluster that
+/// keeps starting chains, or whose clock stands still, has so many.
+const BACKUPS_PER_KEPT_MAX: usize = 50;
 
 /// How many full backups a folder keeps.
 #[derive(Clone, Copy, Debug)]
@@ -19,19 +24,26 @@ impl Retention {
     /// chain adds a backup outside the schedule, so only backups about an interval apart are counted.
     pub fn expired(&self, mut backups: Vec<BackupName>, now: Time) -> Vec<BackupName> {
         // Log indexes give the true order, even if a node's clock was wrong.
-        backups.sort_by_key(|backup| (backup.index, backup.at));
+        backups.sort_by_key(|backup| Reverse((backup.index, backup.at)));
         let interval_ms = self.interval.as_millis();
-        let mut counted: Vec<Time> = Vec::new();
-        while counted.len() < self.keep.max(1)
-            && let Some(backup) = backups.pop()
-        {
-            let distance_ms = counted.last().map(|newer| newer.0.abs_diff(backup.at.0));
-            if distance_ms.is_none_or(|distance| u128::from(distance) >= interval_ms * 9 / 10) {
-                counted.push(backup.at);
-            }
-        }
         let history_ms = interval_ms * self.keep as u128;
-        backups.retain(|backup| u128::from(now.0.saturating_sub(backup.at.0)) >= history_ms);
+        let mut counted: Vec<Time> = Vec::new();
+        let mut extra_count = 0;
+        let mut at = now;
+        backups.retain(|backup| {
+            // A backup is no younger than the next one, whatever its name says.
+            at = at.min(backup.at);
+            let is_needed = counted.len() < self.keep.max(1);
+            let distance_ms = counted.last().map(|newer| u128::from(newer.0 - at.0));
+            if is_needed && distance_ms.is_none_or(|distance| distance >= interval_ms * 9 / 10) {
+                counted.push(at);
+                return false;
+            }
+            extra_count += 1;
+            extra_count > self.keep * (BACKUPS_PER_KEPT_MAX - 1)
+                || (!is_needed && u128::from(now.0 - at.0) >= history_ms)
+        });
+        backups.reverse();
         backups
     }
 }
@@ -54,6 +66,8 @@ mod tests {
         assert_eq!(expired(&[10, 20, 27, 28, 29, 30], 30), [1]);
         assert_eq!(expired(&[10, 20, 30], 900), [1], "the newest stay at any age");
         assert_eq!(expired(&[10, 20, 90, 91, 92], 92), [1], "restarts after an outage");
-        assert_eq!(expired(&[50, 60, 5], 900), [1], "a clock that went back");
+        assert_eq!(expired(&[50, 60, 5, 15], 900), [1, 2], "a clock that went back");
+        assert_eq!(expired(&[9000, 10, 20, 30], 30), [1, 2], "a clock that was ahead");
+        assert_eq!(expired(&[30; 101], 30), [1, 2], "a clock that stands still");
     }
 }

@@ -332,6 +332,10 @@ class AsyncApi(AsyncRoutes):
         """Download a backup of the whole state, encrypted for its recipients (age v1)."""
         return self._stream("/v1/cluster/backup", body or {}, options)
 
+    async def request_backup(self, body: Body | None = None, **options: Option) -> Any:
+        """Have the cluster store a full backup in its configured destination."""
+        return await self._change("POST", "/v1/cluster/backup/now", body, options)
+
     def list_bindings_at_cluster(self, **options: Option) -> AsyncIterator[Any]:
         """List the role bindings at cluster scope."""
         return self._list("/v1/cluster/bindings", "bindings", options)

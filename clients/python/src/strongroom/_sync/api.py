@@ -331,6 +331,10 @@ class Api(Routes):
         """Download a backup of the whole state, encrypted for its recipients (age v1)."""
         return self._stream("/v1/cluster/backup", body or {}, options)
 
+    def request_backup(self, body: Body | None = None, **options: Option) -> Any:
+        """Have the cluster store a full backup in its configured destination."""
+        return self._change("POST", "/v1/cluster/backup/now", body, options)
+
     def list_bindings_at_cluster(self, **options: Option) -> Iterator[Any]:
         """List the role bindings at cluster scope."""
         return self._list("/v1/cluster/bindings", "bindings", options)

@@ -279,12 +279,12 @@ class BackupStatus:
     """The scheduled backups."""
 
     last_verified_at: datetime | None = None
-    """When the newest backup was written and read back."""
+    """The cluster time of the newest backup that was stored and verified."""
     index: int | None = None
     """The last log entry in it."""
     bytes: int | None = None
     node: int | None = None
-    """The node whose folder holds it."""
+    """The node that wrote it."""
     running: int | None = None
     """The node that is making a backup now."""
     failure: str | None = None
@@ -293,6 +293,8 @@ class BackupStatus:
     foreign: list[ForeignBackups] = field(default_factory=list)
     targets: list[BackupTargetNodes] = field(default_factory=list)
     """Has several entries if the nodes' configurations differ."""
+    file: str | None = None
+    """The newest backup's name in its folder or bucket."""
 
 
 @dataclass(frozen=True, slots=True)

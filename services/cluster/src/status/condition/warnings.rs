@@ -16,6 +16,7 @@ pub enum WarningKind {
     Audit,
     /// Archiving the audit log to the backup folder failed.
     BackupAudit,
+    BackupBucket,
     BackupFolder,
     /// Clock skew. The leader raises this warning on behalf of all members.
     Clock,
@@ -59,6 +60,7 @@ impl Label for WarningKind {
         [
             Self::Audit,
             Self::BackupAudit,
+            Self::BackupBucket,
             Self::BackupFolder,
             Self::Clock,
             Self::Fenced,
@@ -85,6 +87,7 @@ impl Label for WarningKind {
         match self {
             Self::Audit => "audit",
             Self::BackupAudit => "backup.audit",
+            Self::BackupBucket => "backup.s3",
             Self::BackupFolder => "backup.folder",
             Self::Clock => "clock",
             Self::Fenced => "doubt",

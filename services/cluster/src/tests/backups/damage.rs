@@ -62,8 +62,8 @@ async fn gaps_and_damaged_increments_are_named() {
     let replace_last = |increment: &Increment, secret: &IncrementSecret| {
         let file = increment.encrypt(secret, &test.identities.recipients()).unwrap();
         fs::remove_file(last).unwrap();
-        fs::write(chain.join(&file.name), file.bytes).unwrap();
-        chain.join(file.name)
+        fs::write(chain.join(file.name.to_string()), file.bytes).unwrap();
+        chain.join(file.name.to_string())
     };
     expect(&replace_last(&increment, &IncrementSecret([7; 32])), "forged", &["a", "b"]);
     // A writer that missed a record has the right secret, but not the right digest.
