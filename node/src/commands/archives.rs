@@ -194,7 +194,10 @@ impl AuditImport {
             self.warnings.push(format!("the audit log has {count} more gaps: see `audit status`"));
         }
         let count = |range: &Range<u64>| range.end - range.start;
-        let imported = count(&wanted) - gaps.iter().map(count).sum::<u64>();
+        let placeholders: u64 =
+            self.placeholders.iter().map(|batch| batch.end() - batch.first).sum();
+        let missing = gaps.iter().map(count).sum::<u64>() + placeholders;
+        let imported = count(&wanted).saturating_sub(missing);
         print_stderr(format_args!("verified {imported} of {} audit records", count(&retained)));
         gaps
     }

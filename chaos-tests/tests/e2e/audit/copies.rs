@@ -224,13 +224,18 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
         "restore --config {config} --from backup --identity identity --operator-key {key} --audit backups"
     );
     let good = fs::read(archive(0)).unwrap();
-    for (bad, cause) in [
-        (good[..good.len() - 1].to_vec(), "audit-00000000000000000000.age"),
-        (forge(&good, &folder.join("identity")), "do not hash to the audit log of this backup"),
+    for (bad, cause, last_lost) in [
+        (good[..good.len() - 1].to_vec(), "audit-00000000000000000000.age", 255),
+        // Only the file's oldest batch is forged.
+        (forge(&good, &folder.join("identity")), "do not hash to the audit log of this backup", 15),
     ] {
         fs::write(archive(0), bad).unwrap();
         let output = run_cli(&cluster, &restore, 0);
-        assert!(output.contains(cause) && output.contains("gap: the records 0 to 255"), "{output}");
+        let gap = format!("gap: the records 0 to {last_lost} ");
+        let missing = format!("lacks the records 0 to {last_lost}:");
+        assert!([cause, &gap, &missing].iter().all(|text| output.contains(text)), "{output}");
+        let unverified = cluster.nodes[0].data_dir.join("audit-unverified.jsonl");
+        assert_eq!(unverified.exists(), last_lost == 15, "{output}");
         fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
     }
 

@@ -142,18 +142,16 @@ impl ArchiveSource {
         self.failing_time = Duration::ZERO;
     }
 
-    /// Returns `None` if the file is unusable. [`Self::warnings`] then names it.
+    /// Returns `None` if the file cannot be read. [`Self::warnings`] then names it. A rejected file is
+    /// still returned, because its newer records may have verified.
     pub(super) fn read(&mut self, file: FileId, next: Direction) -> Option<Arc<Archive>> {
-        if self.rejected.contains(&file) {
-            return None;
-        }
         if !self.cache.contains_key(&file) && self.failing_time < FAILING_TIME_MAX {
             self.read_group(file, next);
         }
         self.cache.get(&file)?.clone().inspect_err(|cause| self.reject(file, cause)).ok()
     }
 
-    /// Notes that a file is unusable.
+    /// Notes that a file is unusable, at least in part.
     pub(super) fn reject(&mut self, file: FileId, cause: &str) {
         if self.rejected.insert(file) {
             let path = self.destination.locate(&self.entries[file].path);
