@@ -136,7 +136,7 @@ impl Expiring {
         let mut page_token = None;
         let progress = indicatif::ProgressBar::new_spinner();
         progress.set_message("reading the audit log");
-        let is_complete = loop {
+        let creation = loop {
             let query = [
                 ("key", Some(key.clone())),
                 ("reads", Some("false".into())),
@@ -148,14 +148,25 @@ impl Expiring {
             progress.tick();
             page_token = page.next_page_token;
             if has_creation || page_token.is_none() {
-                break has_creation;
+                break page
+                    .entries
+                    .into_iter()
+                    .rfind(|entry| has_creation && entry.action == "create_ca");
             }
         };
         progress.finish_and_clear();
-        if !is_complete {
-            notice(
+        let restores = [("action", Some("succeeded".into())), ("page_size", Some("1".into()))];
+        let restore = client.audit_entries(&restores).await?.entries.pop();
+        match (creation, restore) {
+            (None, _) => notice(
                 "warning: the audit log lacks the CA's oldest records, so certificates may be missing",
-            );
+            ),
+            (Some(creation), Some(restore)) if restore.leaf > creation.leaf => notice(format!(
+                "warning: the cluster was restored or recovered at {}. That can lose the last audit \
+                 records, so certificates may be missing",
+                restore.at
+            )),
+            (Some(_), _) => {}
         }
         let now = Time::now();
         let row = |found: &LoggedCertificate| {
