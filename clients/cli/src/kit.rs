@@ -305,7 +305,7 @@ async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliEr
                     "the kit opens the continuous backup from now on, but no earlier state"
                 }
                 BackupState::Behind => {
-                    "warning: the continuous backup is behind or failing, so the kit may not open it yet. Keep \
+                    "warning: the continuous backup is behind, so the kit does not open it yet. Keep \
                      the shares of your other kits until `backup drill` passes with this one"
                 }
                 BackupState::NotContinuous => {
