@@ -2,6 +2,7 @@
 
 mod apply;
 pub(crate) mod backup;
+mod backup_health;
 mod backup_keys;
 pub(crate) mod bootstrap;
 mod bucket;
