@@ -2,8 +2,10 @@
 //! and with `backup_before_use` too. Then counts increments while no key changes.
 //!
 //! Configure it with `BENCH_NODES`, `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS` and
-//! `COUNT_SECONDS`. With 5 or more rounds, a missed threshold fails the run.
+//! `COUNT_SECONDS`. With 5 or more rounds, a missed threshold fails the run. If `BENCH_PREVIOUS` names
+//! a binary of 0.5.0 with the same Cargo profile, creating a key is also compared with that release.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use benches::load::{LoadTarget, Pacing, Request, Workload};
 use benches::report::{Spread, ThresholdResult, rate, report_thresholds, server_cpu_us};
 use chaos_tests::bucket::Bucket;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use crypto::backup::Identities;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -52,6 +55,11 @@ pub(crate) async fn main() -> ExitCode {
     }
     let mut thresholds =
         vec![compare_first_use(&targets, rounds).await, compare_encryption(&targets, rounds).await];
+    if let Some(program) = std::env::var_os("BENCH_PREVIOUS").filter(|path| !path.is_empty()) {
+        let previous = start_previous(program.into(), &options, &bucket).await;
+        let sides = [&targets[BEFORE_USE], &target(&previous).only(previous.leader().await)];
+        thresholds.push(compare_with_previous(sides, rounds).await);
+    }
     await_backup(&clusters[BEFORE_USE]).await;
     thresholds.extend(count_increments(&bucket, &targets[BEFORE_USE]).await);
     report_thresholds(&thresholds, rounds >= ROUNDS_FULL)
@@ -67,17 +75,56 @@ fn encryption(target: &LoadTarget, key: usize) -> Request {
     Request::json(&target.token, &format!("/v1/keys/k{key}/encrypt"), &body)
 }
 
+/// Returns the milliseconds that it takes to create a key and encrypt with it.
+async fn time_first_use(target: &LoadTarget, key: usize) -> f64 {
+    let create = Request::json(&target.token, "/v1/keys", &json!({"name": format!("k{key}")}));
+    let times = target.time_each([&create, &encryption(target, key)]).await;
+    // An upload that continues in the background must not slow down the next side.
+    sleep(Duration::from_millis(50)).await;
+    times.iter().sum::<Duration>().as_secs_f64() * 1e3
+}
+
+/// Starts a cluster of 0.5.0 with `backup_before_use`. That release has no hybrid recipients.
+async fn start_previous(program: PathBuf, options: &ClusterOptions, bucket: &Bucket) -> DevCluster {
+    let mut cluster = DevCluster::bootstrap_with(program, options).await;
+    create_kit(&cluster).await;
+    let recipient = Identities::generate_classic().recipients()[0].to_string();
+    let sections = bucket.node_config("previous").replace(&bucket.recipient, &recipient);
+    for node in 0..cluster.nodes.len() {
+        cluster.reconfigure(node, |config| config + &sections).await;
+    }
+    await_backup(&cluster).await;
+    require_backup_before_use(&cluster).await;
+    cluster
+}
+
+/// `sides` are this release and 0.5.0.
+async fn compare_with_previous(sides: [&LoadTarget; 2], rounds: usize) -> ThresholdResult {
+    let keys = rounds * KEYS_PER_ROUND;
+    let mut extra_ms = Vec::new();
+    for key in keys..2 * keys {
+        let mut times_ms = [0.0; 2];
+        for side in [key % 2, 1 - key % 2] {
+            times_ms[side] = time_first_use(sides[side], key).await;
+        }
+        extra_ms.push(times_ms[0] - times_ms[1]);
+    }
+    let extra = Spread::of(extra_ms);
+    println!(
+        "FIGURE create and first use, backup_before_use minus 0.5.0: ms = {}",
+        extra.format(1)
+    );
+    (
+        "creating and first using a key takes at most 20 ms longer than in 0.5.0",
+        extra.median <= 20.0,
+    )
+}
+
 async fn compare_first_use(targets: &[LoadTarget], rounds: usize) -> ThresholdResult {
     let mut times_ms = SIDES.map(|_| Vec::new());
     for key in 0..rounds * KEYS_PER_ROUND {
         for side in order(key) {
-            let target = &targets[side];
-            let create =
-                Request::json(&target.token, "/v1/keys", &json!({"name": format!("k{key}")}));
-            let times = target.time_each([&create, &encryption(target, key)]).await;
-            times_ms[side].push(times.iter().sum::<Duration>().as_secs_f64() * 1e3);
-            // An upload that continues in the background must not slow down the next side.
-            sleep(Duration::from_millis(50)).await;
+            times_ms[side].push(time_first_use(&targets[side], key).await);
         }
     }
     for (side, times_ms) in SIDES.iter().zip(&times_ms) {
