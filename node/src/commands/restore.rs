@@ -91,6 +91,7 @@ pub(crate) fn run(restore: Restore) -> ExitCode {
 async fn restore_cluster(config: Config, restore: Restore) -> Result<(), CommandError> {
     let Restore { from, identity, kit_shares, tombstones, audit, signers, reason, .. } = restore;
     let operators = signers.read_keys()?;
+    EmptyNode::check_server(&config).await?;
     // Use the data directory's disk, because a container's temporary directory is often in memory.
     let disk = config.data_dir.ancestors().find(|dir| dir.is_dir());
     let disk = disk.unwrap_or(Path::new(".")).to_owned();

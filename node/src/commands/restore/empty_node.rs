@@ -24,6 +24,13 @@ pub(super) struct EmptyNode {
 }
 
 impl EmptyNode {
+    /// Fails if the node's server is running and has a cluster. It does not pause the server, so
+    /// call it before the long read of a backup.
+    pub(super) async fn check_server(config: &Config) -> Result<(), CommandError> {
+        let server = AdminClient::new(&config.data_dir).node().await;
+        server.map_or(Ok(()), |server| check_has_no_cluster(&server, config))
+    }
+
     pub(super) async fn take(config: &Config) -> Result<Self, CommandError> {
         let node = match DataDir::lock(&config.data_dir) {
             Err(in_use @ DataDirError::InUse(_)) => {
@@ -42,9 +49,7 @@ impl EmptyNode {
     async fn borrow_from(server: &NodeView, config: &Config) -> Result<Self, CommandError> {
         let path = &config.data_dir;
         let in_use = DataDirError::InUse(path.clone());
-        if server.node_id.is_some() || server.phase == admin::AWAITING_REPLACEMENT {
-            return Err(format!("{in_use}, which has a cluster: restore on an empty node").into());
-        }
+        check_has_no_cluster(server, config)?;
         if [AWAITING_PIN, AWAITING_SEAL].contains(&server.phase.as_str()) {
             let reason = server.note.as_ref().unwrap_or(&server.phase);
             return Err(format!("{in_use}, which cannot open its HSM: {reason}").into());
@@ -73,4 +78,12 @@ impl EmptyNode {
     pub(super) fn has_server(&self) -> bool {
         self.pause.is_some()
     }
+}
+
+fn check_has_no_cluster(server: &NodeView, config: &Config) -> Result<(), CommandError> {
+    if server.node_id.is_some() || server.phase == admin::AWAITING_REPLACEMENT {
+        let in_use = DataDirError::InUse(config.data_dir.clone());
+        return Err(format!("{in_use}, which has a cluster: restore on an empty node").into());
+    }
+    Ok(())
 }
