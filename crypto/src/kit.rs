@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use self::shamir::Point;
 use crate::kek_wrap::{self, PrivateKey};
-use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, cipher::gcm};
+use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, cipher::gcm, stack};
 use share::SECRET_LEN;
 
 pub use label::{KitError, KitLabel, SHARES_MAX};
@@ -110,8 +110,10 @@ impl KitPrivateKey {
     /// Unwraps a KEK with this recovery kit's private key, and wraps it to `recipient`, the RSA
     /// public key of a node's HSM. The plaintext KEK is briefly in memory and then zeroized.
     pub fn rewrap(&self, escrowed: &[u8], recipient: &[u8]) -> Result<Vec<u8>, KitError> {
-        let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
-        Ok(kek_wrap::wrap(recipient, &kek)?)
+        stack::erase_after(|| {
+            let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
+            Ok(kek_wrap::wrap(recipient, &kek)?)
+        })
     }
 
     /// Returns those of the wrapped `copies` of a KEK that pass [`Self::check`]. Fails if none does.
@@ -128,7 +130,7 @@ impl KitPrivateKey {
     /// Checks that this recovery kit can unwrap the KEK in `escrowed`, and that the KEK decrypts
     /// the known test ciphertext `canary`. Used to rehearse disaster recovery.
     pub fn check(&self, escrowed: &[u8], kek: &[u8; 16], canary: &[u8]) -> Result<(), KitError> {
-        let opened = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
-        canary::check(&opened, kek, canary).map_err(|CryptographicFailure| KitError::WrongKit)
+        stack::erase_after(|| canary::check(&self.key.open(escrowed)?, kek, canary))
+            .map_err(|CryptographicFailure| KitError::WrongKit)
     }
 }

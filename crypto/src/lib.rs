@@ -26,6 +26,7 @@ pub mod shared_secret;
 pub mod sign;
 pub mod signed;
 pub mod sigv4;
+pub mod stack;
 pub mod stream;
 pub mod tag;
 pub mod wrapped;

@@ -36,7 +36,6 @@ pub mod signing;
 mod slot;
 mod slow_hash;
 mod spki;
-mod stack;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod weakness;

@@ -23,7 +23,7 @@ use crate::metrics::{Operation, REPLACE};
 use crate::mismatches::{MismatchTracker, Mismatches};
 use crate::pool::WorkerPool;
 use crate::probe::scratch::ScratchNames;
-use crate::{embedded, pkcs11, stack};
+use crate::{embedded, pkcs11};
 
 /// The timeout for creating a node's keys. RSA key generation takes seconds on a small device.
 const KEY_GENERATION_TIMEOUT: Duration = Duration::from_mins(1);
@@ -62,7 +62,7 @@ impl Slot {
         REPLACE.set(false);
         let hsm: Arc<dyn Hsm> = match config {
             TokenConfig::Embedded { path, pin } => {
-                Arc::new(stack::erase_after(|| embedded::EmbeddedToken::open(path, &pin))?)
+                Arc::new(crypto::stack::erase_after(|| embedded::EmbeddedToken::open(path, &pin))?)
             }
             TokenConfig::Pkcs11(config) => Arc::new(pkcs11::Pkcs11Token::open(config)?),
         };

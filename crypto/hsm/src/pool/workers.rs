@@ -15,7 +15,6 @@ use super::thread;
 use crate::contract::Hsm;
 use crate::lock::lock;
 use crate::pool::worker::Worker;
-use crate::stack;
 
 /// The limit on stuck worker threads, as a multiple of the configured pool size.
 pub(super) const STUCK_FACTOR: usize = 3;
@@ -117,7 +116,7 @@ fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &PoolSize
             }
             return;
         }
-        stack::erase_after(|| job.run(worker));
+        crypto::stack::erase_after(|| job.run(worker));
         *lock(&state.busy_until) = None;
         if state.abandoned.load(Ordering::Acquire) {
             return;

@@ -6,7 +6,7 @@
 const ERASED_BYTES: usize = 128 * 1024;
 
 /// Runs `call`, and then erases the stack that it used.
-pub(crate) fn erase_after<T>(call: impl FnOnce() -> T) -> T {
+pub fn erase_after<T>(call: impl FnOnce() -> T) -> T {
     let result = in_own_frame(call);
     zeroize::zeroize_stack::<ERASED_BYTES>();
     result
