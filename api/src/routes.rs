@@ -319,6 +319,10 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .takes::<wire::LinkVersion>().returns::<wire::Key>(), link::version)
         .on(post("/v1/keys/restore", Action::RestoreKey, "Restore a key from its backup")
             .takes::<wire::RestoreKey>().with_ciphertexts().returns::<wire::Key>(), transfer::restore)
+        .on(get("/v1/keys/{name}/recovery", Action::ShowKeyRecovery, "List a key's destroyed and damaged versions, with the values that their recovery needs")
+            .query(&[transfer::LOST_VERSION]).returns::<wire::KeyRecovery>(), transfer::show_recovery)
+        .on(post("/v1/keys/{name}/recover", Action::RecoverKey, "Return destroyed or damaged versions from a backup, with the operators' signatures")
+            .takes::<wire::RecoverKey>().with_ciphertexts().returns::<wire::Key>(), transfer::recover)
         .on(get("/v1/backup-recipient", Action::ShowBackupRecipient, "Show the public key with which other clusters encrypt key backups for this one")
             .returns::<wire::BackupRecipient>(), transfer::backup_recipient)
 }

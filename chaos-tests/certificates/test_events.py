@@ -104,7 +104,7 @@ def test_the_recipes_survive_each_event(tmp_path: Path) -> None:
     assert_subject_rules_and_intermediates_survive(tmp_path)
 
     shell(
-        "strongroom cluster settings --min-destruction-after 1s; strongroom key destroy ca-internal --yes",
+        "strongroom cluster settings --min-destruction-after 1s; strongroom key destroy ca-internal --yes --force",
         tmp_path,
     )
     wait_until(lambda: "internal" not in [ca["name"] for ca in api("GET /v1/cas")["cas"]])

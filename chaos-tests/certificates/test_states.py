@@ -118,7 +118,7 @@ def test_a_revoked_intermediate_stays_ended_without_its_parent(tmp_path: Path) -
     shell('strongroom backup --recipient "$(strongroom backup keygen --out identity)" --out backup', tmp_path)
     api(f"POST /v1/cas/{root['name']}/revoke", {"certificate": ca["certificate"]})
     cli("cluster settings --min-destruction-after 1s")
-    cli(f"key destroy {root['key']} --yes")
+    cli(f"key destroy {root['key']} --yes --force")
     wait_until(lambda: send(f"GET /v1/cas/{root['name']}").status_code == 404)
     assert_state(ca, "deactivated")
     assert "Its parent was destroyed" in cli("doctor -o json", check=False)

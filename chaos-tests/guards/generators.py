@@ -335,7 +335,7 @@ UNAVAILABLE_NATIVE = """
     pin_recovery_kit prune_audit put_approval_rule put_issuer refresh_issuer reject remove_node revoke_join_token
     rotate_ca rotate_kek rotate_operators show_activity tag_text transfer_leader uncordon_node update_audit_sink
     update_audit_witnesses update_settings promote_node demote_node record_drill purge_copies certify_destruction
-    request_backup
+    request_backup recover_key
 """.split()
 NATIVE |= AGAINST_APPROVALS | dict.fromkeys(UNAVAILABLE_NATIVE, ANY)
 

@@ -101,7 +101,7 @@ NOT_GUARDS = """
     no_leader hsm_unavailable storage_full audit_degraded shutting_down outcome_unknown invalid_policy
     issuer_unavailable self_approval approval_expired enabled description labels rotation audit certificate_names
     development draft_algorithms idempotency_window kek_rotation_period kek_wraps_max kmip min_destruction_after
-    min_rotation_period minting preferred_zone rewrap_rate serve_on signatures statement
+    min_rotation_period minting preferred_zone rewrap_rate serve_on signatures statement destruction_after
 """.split()
 
 

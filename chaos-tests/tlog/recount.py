@@ -33,7 +33,7 @@ ACCESS_CHANGES = {
 CERTIFICATES = {"issue_certificate", "revoke_issued", "create_ca", "roll_over_ca"}
 INCIDENTS = {
     *("compromise_key", "compromise_version", "revoke_principal", "refuse_credential", "freeze_namespace"),
-    *("thaw_namespace", "restore_key", "succeeded", "resume_credentials", "recover_access"),
+    *("thaw_namespace", "restore_key", "recover_key", "succeeded", "resume_credentials", "recover_access"),
 }
 QUOTED_PER_ACTION_MAX = 10_000
 

@@ -7,7 +7,7 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use model_types::{Effect, Scope, Time, ca_key_name};
+use model_types::{Effect, Purpose, Scope, Time, ca_key_name};
 
 use crate::{
     CaChange, Change, Key, Principal, ReadSetEntry, Records, Reject, SetCaCertificate,
@@ -19,6 +19,8 @@ use crate::{
 pub struct ChangeEffects {
     /// The last use of material that the change would destroy despite `destruction_unused_for`.
     pub recent_use: Option<Time>,
+    /// Until when the certificates of a CA key that the change would destroy can be valid.
+    pub certificates_valid_until: Option<Time>,
     /// Each effect, with the cluster, namespace or key that it applies to.
     pub effects: BTreeSet<(Scope, Effect)>,
     /// The key that the change creates, which policies cannot find in the state yet.
@@ -32,12 +34,13 @@ pub struct ChangeEffects {
 }
 
 impl Change {
-    /// Whether this changes a key to which `destruction_unused_for` applies.
-    pub fn has_unused_safeguard(&self, records: &dyn Records) -> Result<bool, StateReadError> {
+    /// Whether this changes a key whose destruction may need `force`.
+    pub fn may_need_force(&self, records: &dyn Records) -> Result<bool, StateReadError> {
         let Self::Key(change) = self else { return Ok(false) };
         let (namespace, name, _) = change.affected_key();
         let Some(key) = view::key(records, namespace, name)? else { return Ok(false) };
-        Ok(recent_use::required_period(records, &key)?.is_some())
+        Ok(key.purpose == Purpose::CertificateAuthority
+            || recent_use::required_period(records, &key)?.is_some())
     }
 
     /// Returns the effects that this change would have if `by` made it at `now`. They may leave out
@@ -52,9 +55,7 @@ impl Change {
             Self::Key(change) => return keys::effects(records, change, by, now),
             Self::Access(change) => access::effects(records, change)?,
             Self::Namespace(change) => access::namespace_effects(change),
-            Self::Cluster(change) if settings::removes_safeguard(records, change)? => {
-                BTreeSet::from([(Scope::Cluster, Effect::RemoveSafeguard)])
-            }
+            Self::Cluster(change) => return settings::effects(records, change, now),
             Self::Ca(CaChange::SetCaCertificate(change)) => certificate_effects(records, change)?,
             // These changes have no effects besides those of their permissions.
             Self::Policy(_)
@@ -68,7 +69,6 @@ impl Change {
             | Self::Acme(_)
             | Self::Audit(_)
             | Self::Use(_)
-            | Self::Cluster(_)
             | Self::Kek(_)
             | Self::Member(_)
             | Self::Join(_)

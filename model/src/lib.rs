@@ -78,7 +78,11 @@ pub mod view {
     pub use crate::kek::view::*;
     pub use crate::keys::follow_up::key_follow_up;
     pub use crate::keys::link::{key_link, linked_versions};
+    pub use crate::keys::recovery::key_recoveries;
     pub use crate::keys::view::*;
+    pub use crate::keys::waiting_period::{
+        blocked_uses, destruction_after, expiry_waiting_period, key_as_of, keys_with_dates,
+    };
     pub use crate::kits::view::*;
     pub use crate::machine::was_applied;
     pub use crate::members::view::*;

@@ -20,6 +20,7 @@ mod log_level;
 mod membership;
 mod recover;
 mod recover_access;
+mod recover_key;
 mod restore;
 mod server;
 mod setup;
@@ -104,12 +105,20 @@ impl Command {
             Self::EndDoubt(end_doubt) => block_on(end_doubt::run(end_doubt)),
             Self::Hsm(hsm) => hsm::run(&hsm, &global),
             Self::Cluster(cli::Command::Backup(backup)) => match backup.command {
-                Some(cli::backup::Command::Verify(options)) => backup::verify(&options, &global),
+                Some(cli::backup::Command::Verify { backup, without_kit }) => {
+                    backup::verify(&backup, without_kit, &global)
+                }
                 Some(cli::backup::Command::Drill(options)) => {
                     block_on(drill::run(options, &global))
                 }
                 _ => block_on(cli::run(cli::Command::Backup(backup), global)),
             },
+            Self::Cluster(cli::Command::Key(command)) => {
+                if let cli::KeyCommand::Recover(options) = *command {
+                    return block_on(recover_key::run(options, &global));
+                }
+                block_on(cli::run(cli::Command::Key(command), global))
+            }
             Self::Cluster(cli::Command::RecoveryKit(command)) if command.drills_a_backup() => {
                 kit_drill::run(*command, &global)
             }

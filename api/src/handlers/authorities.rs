@@ -220,6 +220,7 @@ fn version(call: &RestRequest) -> Result<Option<Version>, ApiError> {
 
 fn file(media_type: &'static str, content: Bytes) -> StreamedReply {
     StreamedReply {
+        flag: None,
         index: None,
         media_type,
         bytes: Some(content.len() as u64),

@@ -55,6 +55,7 @@ const CONTRACT: &str = "
     POST /v1/keys/{name}/wrap  POST /v1/keys/{name}/unwrap  POST /v1/keys/{name}/import-parameters
     POST /v1/keys/{name}/migrate  POST /v1/keys/{name}/link  POST /v1/keys/{name}/link-version
     POST /v1/keys/{name}/import  POST /v1/keys/{name}/export  POST /v1/keys/{name}/backup
+    GET /v1/keys/{name}/recovery  POST /v1/keys/{name}/recover
     POST /v1/keys/restore  GET /v1/backup-recipient
     POST /v1/auth/login  POST /v1/auth/logout  GET /v1/auth/self  GET /v1/auth/issuers
     POST /v1/tokens/{id}/renew  POST /v1/principals/revoke  POST /v1/credentials/refuse

@@ -24,17 +24,22 @@ pub(crate) struct StreamedReply {
     /// The `Content-Length`, if known, which lets the client detect a truncated body.
     pub(crate) bytes: Option<u64>,
     pub(crate) body: Body,
+    /// A header to send with the value `true`.
+    pub(crate) flag: Option<&'static str>,
 }
 
 impl StreamedReply {
     /// Converts the reply to an HTTP response that names the request id and the responding node.
     pub(crate) fn into_response(self, request_id: HeaderValue, node: NodeId) -> Response {
-        let Self { index, media_type, bytes, body } = self;
+        let Self { index, media_type, bytes, body, flag } = self;
         let head = Reply { index, ..Reply::new(StatusCode::OK, Bytes::new()) };
         let mut response = head.into_response(request_id, node).map(|_| body);
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
         headers.extend(bytes.map(|bytes| (CONTENT_LENGTH, HeaderValue::from(bytes))));
+        headers.extend(
+            flag.map(|name| (HeaderName::from_static(name), HeaderValue::from_static("true"))),
+        );
         response
     }
 }

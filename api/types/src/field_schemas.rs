@@ -60,6 +60,7 @@ pub(crate) struct PlaintextExportPatch(Option<PlaintextExport>);
 pub(crate) struct PreferredZonePatch(Option<String>);
 
 /// Whether new key material is unusable until it is in a backup that a recovery kit opens. Turning
-/// this on needs a shared backup destination and a recovery kit. `null` turns it off.
+/// this on needs a shared backup destination and a recovery kit. `null` restores the default, which
+/// acts as on while both exist.
 #[derive(ToSchema)]
 pub(crate) struct BackupBeforeUsePatch(Option<bool>);

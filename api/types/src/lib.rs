@@ -112,9 +112,10 @@ pub use values::report::{ReportPeriod, ReportProgress};
 pub use values::{
     AccessRecord, ActionCount, Activity, ActivityQuery, ApprovalRule, Approvers, AuditAnchor,
     AuditEntry, AuditKey, BackupTarget, Bytes64, Drill, DrillResult, Exemption, Finding, Findings,
-    JSON_LINES, KekProtection, KeyRisk, LoginMethod, MinuteStatistics, NamespaceState, NotBase64,
-    Patch, PutApprovalRule, SecretBase64, SecretText, Severity, SinkKind, Span, SpanError,
-    Statistics, SyslogFraming, Time, TimeError, TokenKind, TokenParent, VaultText, Word,
+    JSON_LINES, KekProtection, KeyRecovery, KeyRisk, LoginMethod, LostVersion, MinuteStatistics,
+    NamespaceState, NotBase64, Patch, PutApprovalRule, SecretBase64, SecretText, Severity,
+    SinkKind, Span, SpanError, Statistics, SyslogFraming, Time, TimeError, TokenKind, TokenParent,
+    VaultText, Word,
 };
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.
@@ -129,6 +130,8 @@ pub mod header {
     pub const NODE_NAME: &str = "x-strongroom-node-name";
     pub const NO_FORWARD: &str = "x-strongroom-no-forward";
     pub const REQUEST_ID: &str = "x-request-id";
+    /// `true` on a backup that no recovery kit opens, except in a development cluster.
+    pub const WITHOUT_KIT: &str = "x-strongroom-without-kit";
 }
 
 /// The media type of a backup.

@@ -54,6 +54,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::RefuseCredential>,
     parse_single::<wire::ResumeCredentials>,
     parse_single::<wire::RenewToken>,
+    parse_single::<wire::RecoverKey>,
     parse_single::<wire::RestoreKey>,
     parse_single::<wire::MigrateKey>,
     parse_single::<wire::RevokePrincipal>,

@@ -136,7 +136,7 @@ impl Cluster {
         cluster.arrange_sites().await?;
         cluster.await_healthy(START_TIMEOUT).await?;
         if let Some(destination) = cluster.destination.as_ref().filter(|_| previous.is_none()) {
-            destination.require_backup_before_use(&cluster).await?;
+            destination.await_backup_before_use(&cluster).await?;
         }
         Ok(cluster)
     }

@@ -44,11 +44,8 @@ impl Destination {
         fs::write(config, fs::read_to_string(config)? + &sections)
     }
 
-    /// Creates the recovery kit, and turns on `backup_before_use` once the cluster allows it.
-    pub(super) async fn require_backup_before_use(
-        &self,
-        cluster: &Cluster,
-    ) -> Result<(), RunError> {
+    /// Creates the recovery kit, and waits until the default of `backup_before_use` acts.
+    pub(super) async fn await_backup_before_use(&self, cluster: &Cluster) -> Result<(), RunError> {
         let out = format!("--out={}", self.folder.path().join("kit").display());
         cluster
             .run_cli(0, &["recovery-kit", "create", "--shares=2", "--threshold=2", &out])
@@ -57,9 +54,8 @@ impl Destination {
         while self.count_full_backups().await? == 0 {
             poller.retry("the bucket has no full backup").await?;
         }
-        let arguments = ["cluster", "settings", "--backup-before-use", "true"];
-        while let Err(error) = cluster.run_cli(0, &arguments).await {
-            poller.retry(error).await?;
+        while !cluster.client.settings().await.is_ok_and(|settings| settings.backup_before_use) {
+            poller.retry("`backup_before_use` does not act").await?;
         }
         Ok(())
     }

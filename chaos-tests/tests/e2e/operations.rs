@@ -11,6 +11,7 @@ mod doctor;
 pub(crate) mod drain;
 mod drill;
 pub(crate) mod join;
+mod key_recovery;
 mod node_names;
 pub(crate) mod operators;
 pub(crate) mod quorum_loss;

@@ -27,6 +27,7 @@ SPARE = int(os.environ["TOUR_SPARE_NODE"])
 
 # Asked by the command line, which signs.
 SIGNED = {"approve_join", "grant_joins", "name_operators", "pin_recovery_kit", "rotate_operators"}
+SIGNED |= {"recover_key", "recover_key_in_namespace"}
 HELLO = base64.b64encode(b"hello").decode()
 POLICY = 'forbid(principal is Token, action == Action::"encrypt", resource) unless { context.mfa };'
 # RFC 8037, A.2.
@@ -118,6 +119,7 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     ask("make_data_key", {"bits": 256}, name=name)
     ask("make_data_key", {"bits": 512, "wrapped_only": True}, name=name)
     ask("list_versions", name=name)
+    ask("show_key_recovery", name=name)
     for change in ["disable_version", "enable_version", "schedule_version_destruction", "cancel_version_destruction"]:
         ask(change, name=name, version=1)
     for change in ["disable_key", "enable_key", "schedule_key_destruction", "cancel_key_destruction"]:

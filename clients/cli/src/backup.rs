@@ -47,7 +47,13 @@ pub enum Command {
         new_folder: bool,
     },
     /// Check a backup on this machine, without a cluster, and show its content
-    Verify(Verify),
+    Verify {
+        #[command(flatten)]
+        backup: Verify,
+        /// Succeed even if no recovery kit opens the backup, so that only a member's HSM can
+        #[arg(long)]
+        without_kit: bool,
+    },
     /// Rehearse a restore on this machine with a recovery kit, and unwrap every key version
     ///
     /// The drill restores the backup into a temporary node, which it then removes. It needs no
@@ -143,7 +149,15 @@ struct CreateOptions {
     /// Replace an existing file
     #[arg(long, short)]
     force: bool,
+    /// Succeed even if no recovery kit opens the backup, so that only a member's HSM can
+    #[arg(long)]
+    without_kit: bool,
 }
+
+/// Why a backup fails although it is whole.
+pub const WITHOUT_KIT: &str = "no recovery kit opens this backup, so it is useless without an HSM of its \
+                               cluster. Take a new one after `strongroom recovery-kit create`, or accept \
+                               it with --without-kit";
 
 #[derive(Args, Debug)]
 pub struct Tombstones {
@@ -169,7 +183,7 @@ pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), Cl
         }
         Some(Command::Now { new_folder }) => now::run(new_folder, global).await,
         Some(Command::Tombstones(tombstones)) => sign_tombstones(tombstones, global).await,
-        Some(Command::Verify(_) | Command::Drill(_)) => {
+        Some(Command::Verify { .. } | Command::Drill(_)) => {
             Err(CliError::local("this program cannot open a backup: use `strongroom`"))
         }
     }
@@ -194,6 +208,7 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     let mut download = download?;
     let node = crate::admin::node::responder(download.head());
     let index = download.head().index;
+    let lacks_kit = download.head().without_kit && !options.without_kit;
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();
     transfer(target, bar, move |target, bar| {
@@ -206,7 +221,7 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     .await?;
     let index = index.unwrap_or_default();
     notice(format!("{node} made a backup of everything up to index {index}"));
-    Ok(())
+    if lacks_kit { Err(CliError::local(WITHOUT_KIT)) } else { Ok(()) }
 }
 
 /// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.
@@ -308,6 +323,7 @@ mod tests {
             recipients_file: file.map(Path::to_path_buf),
             out: STDIO_PATH.into(),
             force: false,
+            without_kit: false,
         };
         fs::write(&file, format!("\u{feff}# ours\r\n\r\n {key} # of the safe\r\n")).unwrap();
         assert_eq!(recipients(&options(&[&key], Some(&file))).unwrap(), [key.clone(), key.clone()]);

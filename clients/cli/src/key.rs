@@ -12,6 +12,7 @@ mod lifecycle;
 pub(crate) mod link;
 mod list;
 mod public;
+pub(crate) mod recover;
 pub(crate) mod show;
 mod target;
 mod transfer;
@@ -83,6 +84,12 @@ pub enum Command {
     Destroy(destroy::Destroy),
     /// Cancel a scheduled destruction
     CancelDestruction(KeySelector),
+    /// Return a destroyed or damaged key, or one version, from a backup of the cluster
+    ///
+    /// Reads the backup on this machine, and sends only this key, encrypted to the cluster. Needs the
+    /// operators' signatures, and the policy actions `import_parameters` and `import_key`. The key or
+    /// the version comes back disabled.
+    Recover(recover::Recover),
     /// Write a destruction certificate: who had a key destroyed, and which nodes and backups still
     /// hold copies
     ///
@@ -192,6 +199,9 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             };
         }
         Command::Destroy(destroy) => return destroy.run(client, global).await,
+        Command::Recover(_) => {
+            return Err(CliError::local("this program cannot open a backup: use `strongroom`"));
+        }
         Command::Erasure(erasure) => return erasure.run(client, global).await,
         Command::Update(update) => return update.run(client, global).await,
         Command::PublicKey(public) => return public.run(client, global).await,

@@ -57,6 +57,8 @@ pub use display::progress::progress;
 pub use failure::{CliError, usage};
 pub use global::{GlobalOptions, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
+pub use key::Command as KeyCommand;
+pub use key::recover::{Recover, Recovery};
 pub use status::{LocalNode, Status};
 
 #[derive(Debug, Subcommand)]

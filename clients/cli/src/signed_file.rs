@@ -1,5 +1,5 @@
 //! Files that operators pass around to sign without access to a cluster: the admission of nodes, a
-//! recovery kit, and the list of tombstones.
+//! recovery kit, the recovery of a key, and the list of tombstones.
 
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,7 @@ pub use crate::admin::grant::Grant;
 use crate::display::output::{confirm, count, facts, notice, or_dash};
 use crate::display::page::Page;
 use crate::display::target;
+use crate::key::recover;
 use crate::{CliError, kit};
 
 #[derive(Args, Debug)]
@@ -42,7 +43,7 @@ impl Sign {
         let (description, question) = describe(&signed).ok_or_else(|| {
             CliError::in_file(
                 &self.file,
-                "it must come from `setup`, `recover`, `restore` or `backup tombstones`",
+                "it must come from `setup`, `recover`, `restore`, `key recover` or `backup tombstones`",
             )
         })?;
         notice(description);
@@ -83,12 +84,12 @@ pub fn sign_member(
         .collect())
 }
 
-fn read(file: &Path) -> Result<SignedStatement, CliError> {
+pub(crate) fn read(file: &Path) -> Result<SignedStatement, CliError> {
     let text = files::read_long_text(file).map_err(CliError::unreadable)?;
     SignedStatement::parse(text.trim()).map_err(|error| CliError::in_file(file, error))
 }
 
-fn sign(
+pub(crate) fn sign(
     signed: &mut SignedStatement,
     keys: &[OperatorKey],
     file: Option<&Path>,
@@ -156,6 +157,19 @@ fn describe(signed: &SignedStatement) -> Option<(Page, &'static str)> {
             ]);
             Some((description, "Does this list come from your cluster?"))
         }
-        _ => None,
+        (_, bytes) => {
+            let (statement, request) = recover::decode(signed)?;
+            let description = facts([
+                ("cluster", statement.cluster.to_string()),
+                ("key", format!("{} {:?}", request.key, request.name)),
+                ("versions", recover::list_versions(&request.versions)),
+                ("expires", wire::Time(statement.expires_at.0).to_string()),
+                ("fingerprint", recover::fingerprint(bytes)),
+            ]);
+            Some((
+                description,
+                "Your signature undoes the destruction of these versions. Did `key recover` print the same fingerprint?",
+            ))
+        }
     }
 }

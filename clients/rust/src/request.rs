@@ -179,6 +179,8 @@ pub struct Head {
     /// Whether this replays the response to an earlier request with the same idempotency key
     /// (`Idempotent-Replayed`).
     pub replayed: bool,
+    /// Whether the response is a backup that no recovery kit opens.
+    pub without_kit: bool,
     pub request_id: Option<String>,
 }
 
@@ -188,6 +190,7 @@ impl Head {
         Self {
             node: text(wire::header::NODE),
             node_name: text(wire::header::NODE_NAME),
+            without_kit: headers.contains_key(wire::header::WITHOUT_KIT),
             index: text(wire::header::INDEX).and_then(|index| index.parse().ok()),
             leaf: text(wire::header::AUDIT).and_then(|leaf| leaf.parse().ok()),
             etag: text(ETAG.as_str()),

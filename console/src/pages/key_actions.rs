@@ -128,7 +128,10 @@ fn fields(context: &Context, key: &Key, action: &KeyAction) -> Markup {
             }
         }
         @if action.right == Right::ScheduleKeyDestruction {
-            label { "Waiting period" input name="after" value=(context.submitted_or("after", "30d")) required; }
+            label {
+                "Waiting period (leave it empty for the cluster's default, normally 30 days)"
+                input name="after" value=(context.submitted_or("after", ""));
+            }
         }
         // Revocations never wait for approval.
         @if !action.right.revokes() { (reason_field(context)) }
@@ -179,10 +182,7 @@ pub(crate) async fn submit(context: &Context) -> Result<Output> {
     let body = if action.right == Right::CompromiseKey {
         Some(json!({"reason": context.parameter("reason")}))
     } else if action.right == Right::ScheduleKeyDestruction {
-        let after = form::duration(context, "after", "waiting period")?;
-        Some(
-            json!({"after": after.ok_or_else(|| invalid("The waiting period must be a duration such as 30d."))?}),
-        )
+        Some(json!({"after": form::duration(context, "after", "waiting period")?}))
     } else {
         None
     };

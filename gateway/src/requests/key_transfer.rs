@@ -1,8 +1,8 @@
 //! Requests that wrap, import, export, back up and restore key material.
 
 use key_service::{ExportItem, ImportItem, ImportParameters, KeyDetails, UnwrapItem, WrapItem};
-use model_types::{KeyName, Scheme};
-use pipeline::{ChangeResponse, ReadResponse, RequestAttributes, RequestTarget};
+use model_types::{KeyName, Scheme, Version};
+use pipeline::{ChangeResponse, OperatorConsent, ReadResponse, RequestAttributes, RequestTarget};
 
 use super::declare::requests;
 use super::sealing::{self, OperationResult, Recipient, to_result};
@@ -42,6 +42,15 @@ requests! {
     } -> ChangeResponse<KeyDetails>,
         on RequestTarget::Cluster,
         services.keys.restore(context, &request.backup, request.name.as_ref(), request.must_be_new);
+
+    /// Lists a key's destroyed and damaged versions.
+    ShowKeyRecovery { name: KeyName, version: Option<Version> } -> ReadResponse<values::KeyRecovery>,
+        on &request.name, services.keys.show_recovery(context, &request.name, request.version);
+
+    /// Returns the material in the operators' statement to a key.
+    RecoverKey { name: KeyName, consent: OperatorConsent } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.recover(context, &request.name, &request.consent, services.audit.operators()());
 
     /// Reads the public key to which key backups for this cluster are encrypted.
     ShowBackupRecipient {} -> ReadResponse<Vec<u8>>,

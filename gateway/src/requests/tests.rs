@@ -100,6 +100,8 @@ fn unknown_fields_are_rejected_at_any_depth() {
         patch: ClusterSettingsPatch {
             preferred_zone: None,
             backup_before_use: None,
+            unsets_backup_before_use: false,
+            destruction_after: model::Edit::Keep,
             audit: None,
             keys: Some(model::KeySettingsPatch::default()),
             settings: SettingsPatch::default(),

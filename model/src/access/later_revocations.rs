@@ -302,6 +302,7 @@ fn rule_subject(record: &Record) -> Result<String, StateReadError> {
         }
         tables::OPENID_KEY => format!("OpenID key {}", parse::<crate::OpenidKey>(key, value)?.key),
         tables::BACKUP_BEFORE_USE => "setting backup_before_use".into(),
+        tables::DESTRUCTION_AFTER => "setting destruction_after".into(),
         tables::ACCESS => "setting minting".into(),
         tables::DEVELOPMENT => "setting development".into(),
         tables::SETTINGS => "setting min_destruction_after or idempotency_window".into(),

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The tables that have rules.
-pub(super) const RULE_TABLES: [u8; 20] = [
+pub(super) const RULE_TABLES: [u8; 21] = [
     tables::SETTINGS,
     tables::AUTHORITY,
     tables::KIT,
@@ -37,6 +37,7 @@ pub(super) const RULE_TABLES: [u8; 20] = [
     tables::ACME_BINDING,
     tables::BACKUP_BEFORE_USE,
     tables::OPENID_KEY,
+    tables::DESTRUCTION_AFTER,
 ];
 
 /// Returns the fingerprints of a record from one of the [`RULE_TABLES`].
@@ -57,6 +58,7 @@ pub(super) fn of_record((key, value): &Record) -> Result<Vec<String>, StateReadE
         | tables::AUDIT_SETTINGS
         | tables::KEY_SETTINGS
         | tables::BACKUP_BEFORE_USE
+        | tables::DESTRUCTION_AFTER
         | tables::PROTOCOL_SETTINGS => fingerprint("settings", &(key, value)),
         tables::NAMESPACE => match parse::<NamespaceRecord>(key, value)?.state {
             NamespaceState::Active => fingerprint("namespaces", key),

@@ -183,6 +183,7 @@ fn change_details(change: &Change) -> Details {
             ("import_id", text(it.import_key)),
             ("material_expires_at", it.imported.expires_at.and_then(|at| text(at.0))),
         ],
+        Change::Key(KeyChange::RecoverKey(recovery)) => recovery.details(),
         Change::Key(KeyChange::RestoreKey(it)) => vec![("of_lineage", text(it.is_of_lineage))],
         Change::Key(KeyChange::RestoreKeyWith(it)) => {
             vec![("of_lineage", text(it.restore.is_of_lineage))]
@@ -393,6 +394,14 @@ fn cluster_details(change: &ClusterChange) -> Details {
             let own = vec![
                 ("preferred_zone", patch.zone.as_ref().and_then(text)),
                 ("backup_before_use", text(patch.is_on)),
+            ];
+            [protocols(&patch.others), own].concat()
+        }
+        ClusterChange::PatchKeyProtection(patch) => {
+            let own = vec![
+                ("preferred_zone", patch.zone.as_ref().and_then(text)),
+                ("backup_before_use", edit(patch.backup_before_use, text)),
+                ("destruction_after", edit(patch.destruction_after, |period| span(Some(period)))),
             ];
             [protocols(&patch.others), own].concat()
         }

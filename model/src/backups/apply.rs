@@ -17,6 +17,7 @@ impl ApplyContext<'_> {
             BackupChange::RecordBackupProgress(change) => self.record_progress(change.0),
             BackupChange::RecordBackupDestination(change) => self.record_destination(&change.0),
             BackupChange::RequestBackup(request) => self.request_backup(request),
+            BackupChange::RecordBackupSharing(report) => self.record_sharing(report),
             BackupChange::RecordDrill(result) => {
                 let drill = Drill { at: self.now, result: (**result).clone() };
                 self.draft.put(vec![tables::LAST_DRILL], &drill);
@@ -39,7 +40,7 @@ impl ApplyContext<'_> {
         // Ticks destroy and expire keys, and rewrapping changes their versions.
         let is_urgent = !change.is_routine() || key_records.next().is_some();
         if is_urgent
-            && !matches!(change, Change::Backup(_))
+            && !matches!(change, Change::Backup(change) if !change.is_setting())
             && let Some(mut progress) = view::backup_progress(&self.draft)?
         {
             // The dropped kit may be the only one that opens the stored state. The next increment

@@ -20,7 +20,24 @@ changes! {
         RecordTargetDrill -> Drill, since 8, reserve false, text true, sensitive [];
         RecordBackupDestination -> (), since 8, reserve true, text true, sensitive [];
         RequestBackup -> (), since 8, reserve true, text false, sensitive [];
+        RecordBackupSharing -> (), since 8, reserve true, text false, sensitive [];
     }
+}
+
+impl BackupChange {
+    /// Whether a restore must include this change, unlike the records about backups.
+    pub(super) fn is_setting(&self) -> bool {
+        matches!(self, Self::RecordBackupSharing(_))
+    }
+}
+
+/// The leader's report on the conditions under which an unset `backup_before_use` acts as on.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub enum RecordBackupSharing {
+    /// They hold, and these voters have the destination.
+    Shared(std::collections::BTreeSet<model_types::NodeId>),
+    /// They no longer hold, for this reason.
+    Ended(String),
 }
 
 /// Creates the cluster's secret for increments, unless it has one.
@@ -119,6 +136,14 @@ impl BackupChange {
             ],
             Self::RecordBackupDestination(change) => change.0.details(),
             Self::RequestBackup(request) => vec![("new_folder", text(request.is_new_folder))],
+            Self::RecordBackupSharing(report) => match &**report {
+                RecordBackupSharing::Shared(voters) => {
+                    vec![("backup_before_use", text(true)), ("voters", list(voters))]
+                }
+                RecordBackupSharing::Ended(cause) => {
+                    vec![("backup_before_use", text(false)), ("cause", text(cause))]
+                }
+            },
             Self::RecordDrill(drill) => drill.details(),
             Self::RecordTargetDrill(change) => {
                 let mut details = change.result.details();

@@ -12,9 +12,10 @@ pub(crate) mod pending;
 mod state;
 pub(crate) mod view;
 
+pub use before_use::BackupBeforeUse;
 pub use change::{
     BackupChange, BeginContinuousBackup, RecordBackup, RecordBackupChain, RecordBackupDestination,
-    RecordBackupProgress, RecordDrill, RecordTargetDrill, RequestBackup,
+    RecordBackupProgress, RecordBackupSharing, RecordDrill, RecordTargetDrill, RequestBackup,
 };
 pub use continuous::{BackupProgress, ChainHead, ChainRecord, IncrementSecret};
 pub use destination::{BackupLoss, DestinationReport};

@@ -3,7 +3,8 @@
 use model_types::{ClusterId, KitId};
 
 pub use super::before_use::{
-    backup_before_use, backup_status, is_recoverable_through, last_unguarded_material,
+    backup_before_use, backup_before_use_mode, backup_status, has_lasting_kit,
+    is_recoverable_through, last_unguarded_material,
 };
 use super::continuous::{BackupProgress, ChainRecord, IncrementSecret};
 pub use super::destination::{

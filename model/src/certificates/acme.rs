@@ -41,7 +41,7 @@ impl ApplyContext<'_> {
     }
 
     /// Deletes a record of state format 7, without changing what a command writes in older formats.
-    pub(super) fn remove_if_stored(&mut self, record: Vec<u8>) -> Result<(), ApplyError> {
+    pub(crate) fn remove_if_stored(&mut self, record: Vec<u8>) -> Result<(), ApplyError> {
         if self.draft.get(&record)?.is_some() {
             self.draft.remove(record);
         }

@@ -178,13 +178,20 @@ impl ApplyContext<'_> {
     /// Does nothing if the certificate is revoked already, or if its CA's key is unknown.
     pub(crate) fn add_revocation(&mut self, revocation: Revocation) -> Result<(), ApplyError> {
         let Revocation { key, serial, .. } = revocation;
-        if view::revocation(&self.draft, key, serial)?.is_none()
-            && let Some(mut issuing) = view::issuing_key(&self.draft, key, serial.version())?
-        {
+        if view::revocation(&self.draft, key, serial)?.is_some() {
+            return Ok(());
+        }
+        if let Some(mut issuing) = view::issuing_key(&self.draft, key, serial.version())? {
             issuing.revocations += 1;
             let revocation = Revocation { sequence: issuing.revocations, ..revocation };
             self.draft.put(at::revocation(key, serial), &revocation);
             self.save_issuing_key(&issuing);
+        } else if self.has_format_8()?
+            && crate::view::key_by_id(&self.draft, key)?
+                .is_some_and(|key| key.state.destroyed_at().is_some())
+        {
+            // A restore repeats the revocations of a destroyed CA too, because it can be recovered.
+            self.draft.put(at::revocation(key, serial), &revocation);
         }
         Ok(())
     }
@@ -220,7 +227,13 @@ impl ApplyContext<'_> {
         if self.has_format_7()? {
             self.expire_revoked_intermediates(key.id)?;
         }
-        for table in [tables::ISSUING_KEY, tables::REVOCATION] {
+        let mut removed = vec![tables::ISSUING_KEY];
+        if self.has_format_8()? {
+            self.draft.put(at::destroyed_ca(key.id), &key.id);
+        } else {
+            removed.push(tables::REVOCATION);
+        }
+        for table in removed {
             for (record, _) in
                 self.draft.scan(&record_key(table, &[&key.id.0]), None, usize::MAX)?
             {
@@ -232,7 +245,7 @@ impl ApplyContext<'_> {
     }
 
     /// Ends every CA key whose chain has a certificate that `parent` has revoked. These keys would
-    /// otherwise issue again once the revocations are deleted.
+    /// otherwise issue again once their parent is gone.
     fn expire_revoked_intermediates(&mut self, parent: KeyId) -> Result<(), ApplyError> {
         for issuing in view::issuing_keys(&self.draft, &[])? {
             if !view::revoking_keys(&self.draft, issuing.key, issuing.version)?.contains(&parent) {
@@ -271,6 +284,7 @@ impl ApplyContext<'_> {
             | KeyChange::ScheduleVersionDestruction(_)
             | KeyChange::CancelVersionDestruction(_)
             | KeyChange::AcceptExposure(_)
+            | KeyChange::RecoverKey(_)
             | KeyChange::SetTags(_) => true,
             _ => false,
         };
@@ -292,7 +306,7 @@ impl ApplyContext<'_> {
         Ok(found.ok_or_else(|| Reject::NotFound(format!("the CA {}", ca.name)))?)
     }
 
-    fn save_ca(&mut self, ca: CertificateAuthority) {
+    pub(super) fn save_ca(&mut self, ca: CertificateAuthority) {
         let record = at::ca(&ca.namespace, &ca.name);
         self.draft.put(record, &CertificateAuthority { revision: self.revision, ..ca });
     }
@@ -302,7 +316,7 @@ impl ApplyContext<'_> {
         Ok(found.ok_or_else(|| Reject::NotFound(format!("version {version}")))?)
     }
 
-    fn save_issuing_key(&mut self, issuing: &IssuingKey) {
+    pub(super) fn save_issuing_key(&mut self, issuing: &IssuingKey) {
         self.draft.put(at::issuing_key(issuing.key, issuing.version), issuing);
     }
 }

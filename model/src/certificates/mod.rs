@@ -6,8 +6,10 @@ mod acme;
 mod apply;
 mod change;
 mod record_keys;
+mod recovery;
 mod state;
 pub(crate) mod view;
 
 pub use change::*;
+pub use recovery::SavedCa;
 pub use state::*;

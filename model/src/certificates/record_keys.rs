@@ -49,3 +49,7 @@ pub(super) fn contact(binding: MachineId) -> Vec<u8> {
 pub(super) fn root_use(root: RootId) -> Vec<u8> {
     record_key(tables::ROOT_USE, &[&root.0])
 }
+
+pub(super) fn destroyed_ca(key: KeyId) -> Vec<u8> {
+    record_key(tables::DESTROYED_CA, &[&key.0])
+}

@@ -3,6 +3,7 @@
 use model_types::{CA_KEY_PREFIX, KeyId, MachineId, Name, Namespace, Serial, TokenId, Version};
 
 use super::record_keys as at;
+pub use super::recovery::has_kept_revocations;
 use super::state::{
     ACME_ORDERS_MAX, AcmeBinding, AcmeOrder, AcmeOrderDetails, CertificateAuthority,
     CertificateProfile, IssuingKey, Revocation, RootId, RootUse,

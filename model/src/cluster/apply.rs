@@ -11,7 +11,7 @@ use super::settings::{
 use super::state::{Cluster, FORMAT, FORMAT_OLDEST, check_format_supported};
 use super::{record_keys as at, view};
 use crate::kek::EpochState;
-use crate::keys::KeySettings;
+use crate::keys::{Edit, KeySettings};
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 use crate::members::Member;
@@ -35,10 +35,17 @@ impl ApplyContext<'_> {
             }
             ClusterChange::PatchBackupBeforeUse(patch) => {
                 self.set_backup_before_use(patch.is_on)?;
-                if let Some(zone) = &patch.zone {
-                    self.set_preferred_zone(Some(zone).filter(|zone| !zone.is_empty()))?;
+                self.patch_up_to_zone(patch.zone.as_ref(), &patch.others)
+            }
+            ClusterChange::PatchKeyProtection(patch) => {
+                match patch.backup_before_use {
+                    Edit::Keep => {}
+                    Edit::Clear => self.unset_backup_before_use()?,
+                    Edit::Set(is_on) => self.set_backup_before_use(is_on)?,
                 }
-                self.patch_up_to_protocols(&patch.others)
+                let receipt = self.patch_up_to_zone(patch.zone.as_ref(), &patch.others)?;
+                self.set_destruction_after(patch.destruction_after)?;
+                Ok(receipt)
             }
             ClusterChange::PatchPreferredZone(it) => {
                 self.set_preferred_zone(it.zone.as_ref())?;
@@ -57,6 +64,17 @@ impl ApplyContext<'_> {
                 self.patch_kek_policy(&it.settings, &it.kek)
             }
         }
+    }
+
+    fn patch_up_to_zone(
+        &mut self,
+        zone: Option<&String>,
+        others: &super::PatchProtocolSettings,
+    ) -> Result<Receipt, ApplyError> {
+        if let Some(zone) = zone {
+            self.set_preferred_zone(Some(zone).filter(|zone| !zone.is_empty()))?;
+        }
+        self.patch_up_to_protocols(others)
     }
 
     fn set_preferred_zone(&mut self, zone: Option<&String>) -> Result<(), ApplyError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{ClusterId, Lineage, Minting, NodeId, Revision, ServeOn, Time};
+use model_types::{ClusterId, Lineage, Minting, NodeId, Revision, ServeOn, Span, Time};
 use serde::{Deserialize, Serialize};
 use trust::Operators;
 
@@ -14,7 +14,7 @@ use crate::access::Token;
 use crate::audit::AuditSettingsPatch;
 use crate::cluster_ca::ClusterCa;
 use crate::kek::NewEpoch;
-use crate::keys::{CreateKey, KeySettingsPatch};
+use crate::keys::{CreateKey, Edit, KeySettingsPatch};
 use crate::machine::changes;
 use crate::members::Member;
 
@@ -46,7 +46,9 @@ changes! {
             sensitive [];
         // Turning the setting off rewrites key records, whose size must not make it fail.
         PatchBackupBeforeUse -> (Settings, KekPolicy, Revision), since 7, reserve false,
-            text change.sets_certificate_names(), sensitive [];
+            text change.others.sets_certificate_names(), sensitive [];
+        PatchKeyProtection -> (Settings, KekPolicy, Revision), since 8, reserve false,
+            text change.others.sets_certificate_names(), sensitive [];
     }
 }
 
@@ -147,9 +149,19 @@ pub struct PatchBackupBeforeUse {
     pub is_on: bool,
 }
 
-impl PatchBackupBeforeUse {
+/// Sets or clears `backup_before_use` and `destruction_after`. Also carries every older setting.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchKeyProtection {
+    pub others: PatchProtocolSettings,
+    /// The new preferred zone, if it changes. An empty name clears it.
+    pub zone: Option<String>,
+    pub backup_before_use: Edit<bool>,
+    pub destruction_after: Edit<Span>,
+}
+
+impl PatchProtocolSettings {
     fn sets_certificate_names(&self) -> bool {
-        let PatchKeySettings { others: audit, .. } = &self.others.others.others;
+        let PatchKeySettings { others: audit, .. } = &self.others.others;
         audit.others.safeguards.certificate_names.is_some()
     }
 }

@@ -10,8 +10,8 @@ pub(crate) mod view;
 
 pub use change::{
     BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchBackupBeforeUse,
-    PatchKekPolicy, PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings,
-    PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat, Tick,
+    PatchKekPolicy, PatchKeyProtection, PatchKeySettings, PatchMinting, PatchPreferredZone,
+    PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat, Tick,
 };
 pub use migration::MigrationStep;
 pub use settings::{

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The basic replicated settings of a cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Settings {
-    /// The minimum and default waiting period before a scheduled key destruction.
+    /// The minimum waiting period before a scheduled key destruction.
     pub min_destruction_after: Span,
     /// How long an `Idempotency-Key` is remembered.
     pub idempotency_window: Span,

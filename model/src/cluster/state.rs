@@ -27,7 +27,8 @@ use trust::Operators;
 ///    `backup_before_use`; rejection of a KEK that is wrapped to a removed member; linked keys;
 ///    external intermediates and client certificates; ACME contacts and order details; the OpenID key.
 /// 8. A second copy of each KEK for each recovery kit; the destination and recipients that a drill tested;
-///    records of backup destinations; requested backups.
+///    records of backup destinations; requested backups; the default waiting period, also after an
+///    expiry; `backup_before_use` by default; recovered keys; the revocations of a destroyed CA.
 ///
 /// Formats 1 to 7 are released, so their bytes and semantics must never change. New records and new
 /// rules in `apply` belong to format 8.

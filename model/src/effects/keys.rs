@@ -46,7 +46,7 @@ pub(super) fn effects(
         result.expires_at = after.lifecycle.expires_at;
         // A new key may have taken the name of the stored one.
         if let Some(before) = stored.filter(|stored| stored.id == after.id) {
-            let before = before.as_of(now);
+            let before = view::key_as_of(records, before, now)?;
             effects.extend(key_effects(&before, &after));
             let versions = affected_versions(records, &changes, &before, &after)?;
             for (old, new) in &versions {
@@ -55,6 +55,8 @@ pub(super) fn effects(
             effects.extend(attribute_effects(records, &changes, &before)?);
             let transition = KeyTransition { before: &before, after: &after, versions: &versions };
             result.recent_use = transition.recent_use(records, now)?;
+            result.certificates_valid_until =
+                transition.certificates_valid_until(records)?.filter(|until| *until > now);
         } else {
             if !is_own_backup(change) {
                 effects = key_effects(&without_schedule(&after), &after);
@@ -120,6 +122,11 @@ fn requested_effects(change: &KeyChange) -> Vec<Effect> {
         KeyChange::SetTags(tags) => {
             select(&[(!tags.set.is_empty(), Effect::Tag), (!tags.remove.is_empty(), Effect::Untag)])
         }
+        KeyChange::RecoverKey(recovery) => select(&[
+            (true, Effect::CancelDestruction),
+            (!recovery.saved.tags.is_empty(), Effect::Tag),
+            (!recovery.saved.aliases.is_empty(), Effect::CreateAlias),
+        ]),
         KeyChange::PutAlias(alias) if alias.previous.is_some() => vec![Effect::MoveAlias],
         KeyChange::PutAlias(_) => vec![Effect::CreateAlias],
         KeyChange::DeleteAlias(_) => vec![Effect::DeleteAlias],

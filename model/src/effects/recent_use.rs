@@ -1,4 +1,4 @@
-//! Finds out whether a change would destroy material that `destruction_unused_for` protects.
+//! Finds out whether a change would destroy material that may still be needed, which takes `force`.
 //!
 //! Like the other effects, this follows from the key's records, and so covers every route.
 
@@ -27,6 +27,28 @@ pub(super) fn required_period(
 }
 
 impl KeyTransition<'_> {
+    /// For a CA's key, returns the last expiry of the versions whose destruction is being scheduled.
+    /// No certificate is valid for longer than that of its issuer.
+    pub(super) fn certificates_valid_until(
+        &self,
+        records: &dyn Records,
+    ) -> Result<Option<Time>, StateReadError> {
+        let Self { before, after, versions } = *self;
+        let is_ending = |version| {
+            is_lower(end(after.state), end(before.state))
+                || versions.iter().any(|(old, new)| {
+                    let old_end = old.as_ref().and_then(|old| end(old.state));
+                    new.version == version && is_lower(end(new.state), old_end)
+                })
+        };
+        let issuing = view::issuing_keys(records, &before.id.0)?;
+        Ok(issuing
+            .iter()
+            .filter(|key| is_ending(key.version))
+            .filter_map(|key| key.not_after)
+            .max())
+    }
+
     /// Returns the last use of material whose destruction would begin too soon after that use. A
     /// scheduled destruction begins `now`, and an expiry at its time.
     pub(super) fn recent_use(

@@ -73,10 +73,8 @@ impl ApplyContext<'_> {
     ) -> Result<Receipt, ApplyError> {
         let key = self.load_target_for(target, Operation::Maintain)?;
         let before = alias(&self.draft, &key.namespace, name)?;
-        let is_key_name = view::key(&self.draft, &key.namespace, name)?
-            .is_some_and(|it| it.state.destroyed_at().is_none());
         match (&before, previous) {
-            (None, None) if !is_key_name => {}
+            (None, None) if self.is_name_free_for_alias(&key.namespace, name)? => {}
             (_, None) => {
                 return Err(Reject::AlreadyExists(format!("an alias or key named {name}")).into());
             }
@@ -94,17 +92,30 @@ impl ApplyContext<'_> {
             )
             .into());
         }
-        let created_at = before.map_or(self.now, |it| it.created_at);
+        self.store_alias(&key, name, before.map_or(self.now, |it| it.created_at));
+        self.save_key_with_receipt(key)
+    }
+
+    pub(super) fn is_name_free_for_alias(
+        &self,
+        namespace: &Namespace,
+        name: &str,
+    ) -> Result<bool, ApplyError> {
+        let key = view::key(&self.draft, namespace, name)?;
+        Ok(key.is_none_or(|key| key.state.destroyed_at().is_some())
+            && alias(&self.draft, namespace, name)?.is_none())
+    }
+
+    pub(super) fn store_alias(&mut self, key: &Key, name: &str, created_at: Time) {
         let alias = Alias {
-            name: name.clone(),
+            name: name.to_owned(),
             key: key.name.clone(),
             key_id: key.id,
             created_at,
             updated_at: self.now,
         };
-        self.draft.put(index(key.id, name), name);
+        self.draft.put(index(key.id, name), &alias.name);
         self.draft.put(record(&key.namespace, name), &alias);
-        self.save_key_with_receipt(key)
     }
 
     pub(super) fn delete_alias(

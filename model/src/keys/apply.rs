@@ -8,6 +8,7 @@ pub(crate) mod erasure_hold;
 pub(crate) mod import;
 pub(crate) mod nonce_limit;
 pub(crate) mod objects;
+mod recover;
 pub(crate) mod scheduled;
 pub(crate) mod target;
 pub(crate) mod transit;
@@ -83,6 +84,7 @@ impl ApplyContext<'_> {
             KeyChange::RotateOnDemand(it) => self.rotate_on_demand(&it.0),
             KeyChange::LinkKey(new) => self.link_key(new),
             KeyChange::LinkVersion(new) => self.link_version(new),
+            KeyChange::RecoverKey(recovery) => self.recover_key(recovery),
         }
     }
 

@@ -12,8 +12,8 @@ use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
 use super::step::LifecycleStep;
 use super::transit::TransitProperties;
 use super::{
-    CreateTaggedKey, DeleteAlias, DeleteKey, LinkKey, LinkVersion, PutAlias, ReleaseName,
-    RestoreDeletedKey, RestoreName, SetTags,
+    CreateTaggedKey, DeleteAlias, DeleteKey, LinkKey, LinkVersion, PutAlias, RecoverKey,
+    ReleaseName, RestoreDeletedKey, RestoreName, SetTags,
 };
 use crate::machine::details::field;
 use crate::machine::{Receipt, changes};
@@ -76,6 +76,7 @@ changes! {
         LinkKey -> Key, since 7, reserve false, text true,
             sensitive [change.key.sensitive_fields()];
         LinkVersion -> Key, since 7, reserve false, text false, sensitive [];
+        RecoverKey -> Key, since 8, reserve false, text false, sensitive [];
     }
 }
 
@@ -100,6 +101,7 @@ impl KeyChange {
                 | Self::RestoreDeletedKey(_)
                 | Self::LinkKey(_)
                 | Self::LinkVersion(_)
+                | Self::RecoverKey(_)
         )
     }
 
@@ -117,6 +119,7 @@ impl KeyChange {
             Self::CreateTaggedKey(it) => return (&it.key.namespace, &it.key.name, None),
             Self::LinkKey(new) => return (&new.key.namespace, &new.key.name, None),
             Self::LinkVersion(new) => (&new.rotation.target, None),
+            Self::RecoverKey(recovery) => (&recovery.target, None),
             Self::ReleaseName(it) => (&it.target, None),
             Self::RestoreName(it) => (&it.target, None),
             Self::DeleteKey(it) => (&it.target, None),
@@ -241,7 +244,7 @@ pub struct DisableKey {
     pub target: KeyChangeTarget,
 }
 
-/// Schedules a key's destruction. If `after` is `None`, the cluster's minimum waiting period
+/// Schedules a key's destruction. If `after` is `None`, the cluster's default waiting period
 /// applies.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ScheduleKeyDestruction {

@@ -93,7 +93,10 @@ pub fn pending_erasures(
                 ErasureCause::Destruction => Some(due),
                 // With deletion protection, an expiry only disables.
                 _ if key.deletion_protection => None,
-                ErasureCause::KeyExpiry => key.lifecycle.expires_at,
+                ErasureCause::KeyExpiry => {
+                    let period = crate::view::expiry_waiting_period(records, &key)?;
+                    key.lifecycle.expires_at.map(|date| date.plus(period))
+                }
                 ErasureCause::MaterialExpiry => Some(due),
             };
             if let Some(at) = at

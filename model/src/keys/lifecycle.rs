@@ -211,6 +211,14 @@ impl LifecyclePatch {
 }
 
 impl Phase {
+    /// Takes over `other` if that allows less. An earlier compromise keeps its details.
+    pub fn restrict(&mut self, other: &Self) {
+        if matches!(other, Self::Deactivated | Self::Compromised(_)) && self.compromise().is_none()
+        {
+            self.clone_from(other);
+        }
+    }
+
     pub fn compromise(&self) -> Option<&Compromise> {
         if let Self::Compromised(compromise) = self { Some(compromise) } else { None }
     }

@@ -16,6 +16,7 @@ mod names;
 mod notification;
 mod progress;
 pub(crate) mod record_keys;
+pub(crate) mod recovery;
 mod residual_copies;
 mod sensitive_fields;
 mod settings;
@@ -25,6 +26,7 @@ mod stored;
 mod tags;
 mod transit;
 pub(crate) mod view;
+pub(crate) mod waiting_period;
 
 pub use aliases::{Alias, DeleteAlias, PutAlias};
 pub(crate) use apply::write::check_key_state;
@@ -55,9 +57,11 @@ pub use link::{DeviceClaims, KeyLink, LinkKey, LinkVersion, LinkedVersion, NewLi
 pub use names::{DeleteKey, NameStatus, ReleaseName, RestoreDeletedKey, RestoreName};
 pub use notification::KeyNotification;
 pub use progress::BulkRotationProgress;
+pub use recovery::{KeyRecovery, RecoverKey, RecoveredMaterial, SavedKey, SavedVersion};
 pub use residual_copies::{Deletion, ResidualCopies};
 pub use settings::{KeySettings, KeySettingsPatch};
 pub use state::{Key, KeyState, KeyTraits, KeyVersion, Rotation, WrappedMaterial};
 pub use step::LifecycleStep;
 pub use tags::{CreateTaggedKey, SetTags};
 pub use transit::{Migration, TRANSIT_FORMAT, TransitProperties};
+pub use waiting_period::BlockedUse;

@@ -36,7 +36,7 @@ pub struct RestoreName {
     pub target: KeyChangeTarget,
 }
 
-/// Schedules a key's destruction after the minimum waiting period, and releases its name.
+/// Schedules a key's destruction after the default waiting period, and releases its name.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DeleteKey {
     pub target: KeyChangeTarget,
@@ -121,6 +121,23 @@ impl ApplyContext<'_> {
             self.restore_name(target)?;
         }
         self.restore_key(restore)
+    }
+
+    /// Gives a recovered key its name back if that is free. An alias can take the name of a destroyed
+    /// key without renaming it, so this may also have to rename the key now.
+    pub(super) fn reclaim_name(&mut self, mut key: Key) -> Result<Key, ApplyError> {
+        let name = key.former_name().unwrap_or(&key.name).clone();
+        let holder = view::key(&self.draft, &key.namespace, &name)?;
+        let is_free = holder.is_none_or(|holder| holder.id == key.id || holder.is_name_released())
+            && aliases::alias(&self.draft, &key.namespace, &name)?.is_none();
+        let (status, new_name) = match (is_free, key.former_name().is_some()) {
+            (true, true) => (NameStatus::Held, name),
+            (false, false) => (NameStatus::Replaced { former: name }, key.generated_name()),
+            (true, false) | (false, true) => return Ok(key),
+        };
+        self.claim_name(&key.namespace, &new_name)?;
+        key.lifecycle.extensions.name = status;
+        self.rename(key, new_name)
     }
 
     /// Makes `name` available for another key. Fails if a key or an alias has it, unless that key's

@@ -1,7 +1,7 @@
 //! State transitions of keys and key versions. `model_types::State::rule` defines which are
 //! allowed.
 
-use model_types::{Operation, Time};
+use model_types::{Operation, Span, Time};
 use serde::{Deserialize, Serialize};
 
 use super::lifecycle::{Compromise, Phase};
@@ -154,10 +154,13 @@ impl Key {
     /// up to then applied. Cryptographic operations use this because the stored key can lag by
     /// seconds.
     ///
-    /// Expiry only schedules the key's destruction, which happens once the clocks of a majority of
-    /// nodes confirm the time.
+    /// Expiry only schedules the key's destruction. Use [`crate::view::key_as_of`] to learn for when.
     #[must_use]
-    pub fn as_of(mut self, now: Time) -> Self {
+    pub fn as_of(self, now: Time) -> Self {
+        self.apply_dates(now, Span(0))
+    }
+
+    pub(super) fn apply_dates(mut self, now: Time, waiting_period: Span) -> Self {
         if self.next_transition_at().is_none_or(|next| next > now) {
             return self;
         }
@@ -169,7 +172,8 @@ impl Key {
             self.lifecycle_mut().apply_step(&LifecycleStep::Deactivate, now);
         }
         if let Some(date) = self.lifecycle.expires_at.take_if(|date| *date <= now) {
-            let at = self.state.destroy_at().map_or(date, |scheduled| scheduled.min(date));
+            let due = date.plus(waiting_period);
+            let at = self.state.destroy_at().map_or(due, |scheduled| scheduled.min(due));
             let end = if self.deletion_protection {
                 LifecycleStep::Disable
             } else {

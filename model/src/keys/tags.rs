@@ -70,7 +70,11 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn add_tags(&mut self, key: KeyId, added: &BTreeMap<String, String>) -> Result<(), ApplyError> {
+    pub(super) fn add_tags(
+        &mut self,
+        key: KeyId,
+        added: &BTreeMap<String, String>,
+    ) -> Result<(), ApplyError> {
         for (name, value) in added {
             self.draft.put(record(key, name), &(name, value));
         }

@@ -231,4 +231,7 @@ stored! {
     Backup::BackupChange::RecordTargetDrill,
     Backup::BackupChange::RecordBackupDestination,
     Backup::BackupChange::RequestBackup,
+    Cluster::ClusterChange::PatchKeyProtection,
+    Backup::BackupChange::RecordBackupSharing,
+    Key::KeyChange::RecoverKey,
 }

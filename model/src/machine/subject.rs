@@ -109,6 +109,7 @@ impl Change {
                 ClusterChange::PatchProtocolSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchPreferredZone(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchBackupBeforeUse(patch) => Some(format!("{patch:?}")),
+                ClusterChange::PatchKeyProtection(patch) => Some(format!("{patch:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

@@ -156,6 +156,11 @@ pub(crate) const BACKUP_DESTINATION: u8 = 146;
 pub(crate) const UNCONFIRMED_CHAIN: u8 = 147;
 pub(crate) const BACKUP_LOSS: u8 = 148;
 pub(crate) const BACKUP_REQUEST: u8 = 149;
+pub(crate) const DESTRUCTION_AFTER: u8 = 150;
+pub(crate) const BLOCKED_USE: u8 = 151;
+pub(crate) const BACKUP_BEFORE_USE_MODE: u8 = 152;
+pub(crate) const KEY_RECOVERY: u8 = 153;
+pub(crate) const DESTROYED_CA: u8 = 154;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

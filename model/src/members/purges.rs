@@ -74,7 +74,7 @@ pub fn key_purges(
 /// Returns the revision that destroyed a key, or a later one for a key without recorded transitions.
 pub fn destruction_revision(records: &dyn Records, key: &Key) -> Result<Revision, StateReadError> {
     let transitions = view::transitions(records, key)?;
-    let destruction = transitions.iter().find(|transition| {
+    let destruction = transitions.iter().rfind(|transition| {
         transition.version.is_none()
             && transition.state == State::Destroyed
             && transition.revision.0 > 0
@@ -151,6 +151,11 @@ impl ApplyContext<'_> {
         }
         self.draft.put(crate::at::deletion(), &Deletion { at, revision: self.revision });
         Ok(())
+    }
+
+    /// Lets the purges after a recovered key's next destruction count from that destruction.
+    pub(crate) fn forget_late_copy(&mut self, key: KeyId) -> Result<(), ApplyError> {
+        self.remove_if_stored(late_copy_record(key))
     }
 
     /// Notes that this log entry carries material that is already deleted. That happens when a KEK

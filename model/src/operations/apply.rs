@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use merkle_log::{KeyUseOf, Leaf, LeafHeader, LeafOf, Outcome};
-use model_types::{Action, KeyId, Span, Version};
+use model_types::{Action, KeyId, RequestKind, Span, Version};
 
 use super::change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses,
@@ -12,6 +12,7 @@ use super::change::{
 use super::count::BatchUsage;
 use super::read_set::{ReadSet, ValidatedReads};
 use super::read_set_entry::ReadSetEntry;
+use crate::at::WHOLE_KEY;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Reject, StateReadError};
 
 /// The maximum time between authorizing an operation and committing its audit record. This limits
@@ -46,6 +47,9 @@ impl ApplyContext<'_> {
             .map(|read_set| self.check_read_set(read_set, &mut validated))
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
+        let waiting = validated.keys.values().filter(|key| key.state.destroy_at().is_some());
+        let waiting_keys: BTreeSet<_> = waiting.map(|key| key.id).collect();
+        let mut unused = BTreeSet::new();
         let mut counts = BatchUsage::with_keys(validated.keys);
         let mut verdicts = Vec::with_capacity(batch.uses.len());
         let mut mac_keys = BTreeSet::new();
@@ -106,9 +110,17 @@ impl ApplyContext<'_> {
                     xks_keys.extend(succeeded.map(|used| used.key));
                 }
             }
+            if matches!(outcome, Outcome::Released | Outcome::Failed | Outcome::Rejected)
+                && operation.attribution.action.kind() == RequestKind::CryptoOperation
+            {
+                let keys = checked.keys.keys().filter(|key| waiting_keys.contains(key));
+                unused.extend(keys.map(|key| (*key, WHOLE_KEY)));
+                unused.extend(checked.unused_versions(operation));
+            }
             verdicts.push(verdict);
         }
         self.put_counts(counts)?;
+        self.note_blocked_uses(unused)?;
         mac_keys.into_iter().try_for_each(|key| self.note_transit_mac(key))?;
         xks_keys.into_iter().try_for_each(|key| self.note_xks_encryption(key))?;
         for by in batch.bases.iter().map(|read_set| &read_set.by).collect::<BTreeSet<_>>() {
@@ -215,6 +227,18 @@ impl ApplyContext<'_> {
 }
 
 impl<'a> ReadSetCheck<'a> {
+    /// Returns the versions that an operation looked up, but with which no item succeeded.
+    fn unused_versions(
+        &self,
+        operation: &AuditedOperation,
+    ) -> impl Iterator<Item = (KeyId, Version)> {
+        let succeeded = operation.versions.iter().filter(|used| used.items > used.failed);
+        let has_unused = succeeded.clone().count() < self.versions.len();
+        let used: BTreeSet<_> =
+            succeeded.filter(|_| has_unused).map(|used| (used.key, used.version)).collect();
+        self.versions.keys().copied().filter(move |id| has_unused && !used.contains(id))
+    }
+
     /// Returns the key versions to list in a cryptographic operation's audit leaf. These are the
     /// versions that it used. Only if the operation was unsuccessful and used none, they are the
     /// versions that it looked up.

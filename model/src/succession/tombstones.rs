@@ -62,8 +62,12 @@ impl ApplyContext<'_> {
             is_same_material = evidence == Evidence::SameMaterial;
             has_material = stored.wrapped.is_some();
         }
-        if state.destroyed_at().is_some()
-            || (self.supports_lifecycle()? && self.restore_lifecycle(tombstone)?)
+        if state.destroyed_at().is_some() {
+            self.restrict_destroyed(key, tombstone)?;
+            return Ok(None);
+        }
+        if (self.supports_lifecycle()? && self.restore_lifecycle(tombstone)?)
+            || self.is_recovered_since(tombstone, tombstone.version, origin)?
         {
             return Ok(None);
         }
@@ -103,6 +107,42 @@ impl ApplyContext<'_> {
         Ok(note)
     }
 
+    /// Whether a recovery has undone the destruction in `tombstone`, for one version or the whole key.
+    fn is_recovered_since(
+        &self,
+        tombstone: &Tombstone,
+        version: Option<Version>,
+        origin: ListOrigin,
+    ) -> Result<bool, ApplyError> {
+        let destroyed_at = match tombstone.forbidden {
+            // The list is newer than every recovery in the state.
+            _ if origin == ListOrigin::Later => return Ok(false),
+            TombstoneState::Disabled => return Ok(false),
+            TombstoneState::DestructionScheduled { at } => Some(at),
+            TombstoneState::Destroyed => tombstone.destroyed_at,
+        };
+        Ok(crate::view::key_recoveries(&self.draft, tombstone.key)?.iter().any(|recovery| {
+            destroyed_at <= Some(recovery.at)
+                && version.map_or(recovery.destruction.is_some(), |version| {
+                    recovery.versions.contains(&version)
+                })
+        }))
+    }
+
+    /// Keeps the compromise or deactivation of a destroyed key or version, for its recovery.
+    fn restrict_destroyed(&mut self, key: &Key, tombstone: &Tombstone) -> Result<(), ApplyError> {
+        let Some(phase) = &tombstone.final_phase else { return Ok(()) };
+        if let Some(version) = tombstone.version {
+            let mut stored = self.load_version(key, version)?;
+            stored.phase.restrict(phase);
+            self.draft.put(at::version(key.id, version), &stored);
+            return Ok(());
+        }
+        let mut key = key.clone();
+        key.lifecycle.phase.restrict(phase);
+        self.put_key(&key)
+    }
+
     /// Erases the material that `tombstone` proves was destroyed. If some material of its key or
     /// version remains, returns the versions that were erased.
     fn repeat_destruction(
@@ -120,13 +160,14 @@ impl ApplyContext<'_> {
         // that material again only until the version is destroyed.
         let has_had_material =
             |stored: &KeyVersion| stored.wrapped.is_some() || stored.imported.is_some();
-        let (proven, unproven): (Vec<_>, Vec<_>) = versions
-            .into_iter()
-            .filter(|stored| stored.state.destroyed_at().is_none())
-            .partition(|stored| {
-                !has_had_material(stored)
-                    || origin.compare(&tombstone.material, stored) == Evidence::SameMaterial
-            });
+        let mut proven = Vec::new();
+        let mut unproven = Vec::new();
+        for stored in versions.into_iter().filter(|stored| stored.state.destroyed_at().is_none()) {
+            let is_proven = !has_had_material(&stored)
+                || (origin.compare(&tombstone.material, &stored) == Evidence::SameMaterial
+                    && !self.is_recovered_since(tombstone, Some(stored.version), origin)?);
+            if is_proven { &mut proven } else { &mut unproven }.push(stored);
+        }
         // Repeat a destruction at its original time, which a destruction certificate states.
         let restored_at = self.now;
         self.now = tombstone.destroyed_at.unwrap_or(restored_at);

@@ -32,6 +32,9 @@ pub fn tombstones(
         let versions = keys::view::versions(records, key.id, None, usize::MAX)?;
         let whole_key = tombstone(key.id, key.state, &key.lifecycle.phase);
         if key.state.destroyed_at().is_some() {
+            // A recovery must know which versions were compromised or deactivated.
+            let ended = versions.iter().filter_map(|stored| version_tombstone(&key, stored));
+            tombstones.extend(ended.filter(|tombstone| tombstone.final_phase.is_some()));
             let material = versions.iter().map(MaterialId::of).collect();
             tombstones.extend(whole_key.map(|whole_key| Tombstone { material, ..whole_key }));
         } else {

@@ -15,14 +15,53 @@ use crate::*;
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
-pub(super) fn set(is_on: bool) -> Change {
+fn no_other_settings() -> PatchProtocolSettings {
     let (settings, kek, safeguards, audit, keys, protocols) = Default::default();
     let others =
         PatchAuditSettings { others: PatchSafeguards { settings, kek, safeguards }, audit };
     let others = PatchKeySettings { others, keys };
     let others = PatchServeOn { others, minting: None, serve_on: ServeOn::Leader };
-    let others = PatchProtocolSettings { others, protocols };
-    PatchBackupBeforeUse { others, zone: None, is_on }.into()
+    PatchProtocolSettings { others, protocols }
+}
+
+pub(super) fn set(is_on: bool) -> Change {
+    PatchBackupBeforeUse { others: no_other_settings(), zone: None, is_on }.into()
+}
+
+pub(super) fn protect(backup_before_use: Edit<bool>, destruction_after: Edit<Span>) -> Change {
+    let others = no_other_settings();
+    PatchKeyProtection { others, zone: None, backup_before_use, destruction_after }.into()
+}
+
+pub(super) fn shared() -> RecordBackupSharing {
+    RecordBackupSharing::Shared([N1].into())
+}
+
+#[test]
+fn the_default_yields_to_a_choice_and_never_keeps_a_kit() {
+    let mode = |replica: &Replica| view::backup_before_use_mode(&replica.records).unwrap();
+    let mut replica = with_kit();
+    replica.expect_ok(set(false));
+    replica.expect_ok(SwitchFormat { to: FORMAT_8 });
+    assert_eq!(mode(&replica), BackupBeforeUse::Unset, "format 7 cannot store an off");
+    replica.expect_rejection(shared());
+    back_up(&mut replica);
+    replica.expect_ok(set(false));
+    replica.expect_rejection(shared());
+    replica.expect_ok(protect(Edit::Clear, Edit::Keep));
+    back_up(&mut replica);
+    replica.expect_ok(shared());
+    replica.expect_ok(create("a", |_| {}));
+    assert!(replica.version("a", V1).awaits_backup.is_some());
+
+    let drop_kit = || DropKit { id: KitId(id(40)) };
+    let mut on = replica.clone();
+    on.expect_ok(set(true));
+    on.expect_rejection(drop_kit());
+    on.expect_rejection(RecordBackupSharing::without_kit());
+    replica.expect_ok(drop_kit());
+    assert!(matches!(mode(&replica), BackupBeforeUse::Stopped(_)));
+    assert_eq!(replica.version("a", V1).awaits_backup, None);
 }
 
 fn guarded() -> Replica {

@@ -27,7 +27,7 @@ fn serial(number: u8) -> Serial {
     Serial::new(new_key("ca-a").id, Version::FIRST, END, [number; 9])
 }
 
-fn revocation(number: u8) -> RevokeIssued {
+pub(super) fn revocation(number: u8) -> RevokeIssued {
     RevokeIssued { ca: ca(), serial: serial(number), reason: RevocationReason::Superseded }
 }
 

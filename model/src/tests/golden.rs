@@ -204,6 +204,11 @@ record_types! {
     147 => (),
     148 => crate::BackupLoss,
     149 => u64,
+    150 => model_types::Span,
+    151 => Time,
+    152 => crate::BackupBeforeUse,
+    153 => crate::KeyRecovery,
+    154 => model_types::KeyId,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -494,6 +499,12 @@ fn backup_destinations_match_golden_files() {
     let files =
         ["commands-destinations.txt", "leaves-destinations.txt", "records-destinations.txt"];
     compare_audited(super::continuous_backup::destination_history(), files);
+}
+
+#[test]
+fn recovered_keys_match_golden_files() {
+    let files = ["commands-recovery.txt", "leaves-recovery.txt", "records-recovery.txt"];
+    compare_audited(super::key_recovery::history(), files);
 }
 
 #[test]

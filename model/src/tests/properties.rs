@@ -263,6 +263,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | ClusterChange::PatchProtocolSettings(_)
             | ClusterChange::PatchPreferredZone(_)
             | ClusterChange::PatchBackupBeforeUse(_)
+            | ClusterChange::PatchKeyProtection(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
@@ -289,6 +290,9 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             KeyChange::CreateTaggedKey(it) => vec![&mut it.key.wrapped],
             KeyChange::RotateOnDemand(it) => vec![&mut it.0.wrapped],
             KeyChange::LinkKey(new) => vec![&mut new.key.wrapped],
+            KeyChange::RecoverKey(recovery) => {
+                recovery.material.iter_mut().map(|material| &mut material.wrapped).collect()
+            }
             KeyChange::LinkVersion(new) => vec![&mut new.rotation.wrapped],
             KeyChange::UpdateKey(_)
             | KeyChange::ReleaseName(_)

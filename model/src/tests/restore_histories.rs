@@ -13,6 +13,7 @@ use super::backup_before_use::set;
 use super::changes::*;
 use super::continuous_backup::{store, with_kit};
 use super::erasure_hold::{in_old_form, wait};
+use super::key_recovery::recovery;
 use super::lifecycle::{NONE, amend, begin_import, external, hours, step, with};
 use super::linked::{link_ca, link_key, link_version, needs_consent, roll_over};
 use super::replica::{Replica, plan};
@@ -48,6 +49,8 @@ enum Event {
         days_until_start: u64,
     },
     Recover,
+    /// Returns a key, or one version, from a backup.
+    RecoverKey(&'static str, Option<u32>, Index),
     /// Stores the state in the backup destination, where a kit may be unable to open it.
     StoreIncrement {
         is_recoverable: bool,
@@ -79,6 +82,7 @@ fn event(keys: &'static [&'static str]) -> impl Strategy<Value = Event> {
         4 => any::<bool>().prop_map(|is_old_form| Event::List { is_old_form }),
         6 => restore.prop_map(|(backup, list, days_until_start)| Event::Restore { backup, list, days_until_start }),
         1 => Just(Event::Recover),
+        5 => (key(), version(), any::<Index>()).prop_map(|(key, version, backup)| Event::RecoverKey(key, version, backup)),
     ]
 }
 
@@ -104,6 +108,9 @@ struct ModelledCluster {
     /// The number of the last event that this state includes.
     event: u64,
     erased: BTreeSet<u64>,
+    /// The last event that erased each material, and the last one that returned it.
+    erased_by: BTreeMap<u64, u64>,
+    returned_by: BTreeMap<u64, u64>,
     /// The private keys that it must not link again without the operators' consent.
     linked: BTreeSet<u64>,
 }
@@ -191,8 +198,16 @@ impl History {
         replica.expect_ok(link_key("linked", 3));
         replica.expect_ok(link_ca("a", 4));
         let linked = BTreeSet::from([3, 4]);
-        let live =
-            ModelledCluster { replica, founded_by: 0, event: 0, erased: BTreeSet::new(), linked };
+        let (erased, erased_by, returned_by) = Default::default();
+        let live = ModelledCluster {
+            replica,
+            founded_by: 0,
+            event: 0,
+            erased,
+            erased_by,
+            returned_by,
+            linked,
+        };
         Self {
             backups: vec![live.clone()],
             destination: live.clone(),
@@ -251,6 +266,16 @@ impl History {
                 return self.restore(&backup, list, Span::from_hours(24 * days_until_start));
             }
             Event::Recover => return self.restore(&self.live.clone(), None, Span(0)),
+            Event::RecoverKey(key, version, backup) => {
+                self.submit(SwitchFormat { to: FORMAT_8 });
+                let backup = &backup.get(&self.backups).replica;
+                self.submit(recovery(&self.live.replica, backup, key, version.map(Version)));
+                for number in lost(&self.live.replica, &before) {
+                    assert!(self.live.erased.remove(&number), "{number} replaced other material");
+                    assert!(!holdings(&self.live.replica)[&number], "{number} returned usable");
+                    self.live.returned_by.insert(number, self.counter);
+                }
+            }
             Event::StoreIncrement { is_recoverable } => {
                 let head = ChainHead { is_recoverable, ..store(&mut self.live.replica).0 };
                 self.unreported = Some(RecordBackupProgress(head));
@@ -267,7 +292,10 @@ impl History {
             Event::TotalLoss => return self.restore(&self.destination.clone(), None, Span(0)),
         }
         wait(&mut self.live.replica, MINUTE);
-        self.live.erased.extend(lost(&before, &self.live.replica));
+        for number in lost(&before, &self.live.replica) {
+            self.live.erased.insert(number);
+            self.live.erased_by.insert(number, self.counter);
+        }
     }
 
     /// Adds a version in the way that the key allows.
@@ -358,7 +386,9 @@ impl History {
         wait(&mut after_the_hold, Span(ERASURE_HOLD.0 - 1));
 
         let erased = lost(&backup.replica, &after_the_hold);
-        let proven = list.map(|list| list.erased.clone()).unwrap_or_default();
+        let mut proven = list.map(|list| list.erased.clone()).unwrap_or_default();
+        let erased_by = list.map(|list| list.source.erased_by.clone()).unwrap_or_default();
+        proven.retain(|number| backup.returned_by.get(number) <= erased_by.get(number));
         assert!(
             erased.is_subset(&proven),
             "erased {erased:?}, but the list proves only {proven:?}"
@@ -369,9 +399,13 @@ impl History {
         for (number, _) in holdings(&replica).into_iter().filter(|(_, is_usable)| *is_usable) {
             assert!(inherited[&number], "{number} was revoked in the backup");
             let Some(list) = list else { continue };
-            assert!(!list.revoked.contains(&number), "{number} was revoked in the list");
+            let is_returned_since = backup.returned_by.get(&number) > Some(&list.source.event);
+            assert!(
+                is_returned_since || !list.revoked.contains(&number),
+                "{number} was revoked in the list"
+            );
             // Older releases do not list deleted imports.
-            assert!(list.is_old_form || !list.erased.contains(&number), "{number} was erased");
+            assert!(list.is_old_form || !proven.contains(&number), "{number} was erased");
         }
         wait(&mut replica, MINUTE);
         let mut linked = backup.linked.clone();
@@ -382,8 +416,11 @@ impl History {
             assert!(needs_consent(&replica, *number), "{number} can be linked again");
         }
         let event = self.counter;
-        let erased = &backup.erased | &erased;
-        self.live = ModelledCluster { replica, founded_by: event, event, erased, linked };
+        let mut live =
+            ModelledCluster { replica, founded_by: event, event, linked, ..backup.clone() };
+        live.erased_by.extend(erased.iter().map(|number| (*number, erased_by[number])));
+        live.erased.extend(erased);
+        self.live = live;
     }
 }
 

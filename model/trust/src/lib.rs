@@ -27,5 +27,5 @@ pub use pinned::{
     OperatorChainError, StatementError, TrustRoot, identify_signers, verify_link,
     verify_new_operators,
 };
-pub use settings::{NamesStatement, SafeguardOverride, SettingsStatement};
+pub use settings::{KeyRecoveryRequest, NamesStatement, SafeguardOverride, SettingsStatement};
 pub use signature::{OperatorPublic, Signature, signer_keys};

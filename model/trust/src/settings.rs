@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{ClusterId, Lineage, Minting, Retention, Span, Time};
+use model_types::{ClusterId, KeyId, Lineage, Minting, Retention, Span, Time, Version};
 use serde::{Deserialize, Serialize};
 
 /// The operators' approval of a change that weakens a safeguard, such as the key destruction delay
@@ -59,6 +59,21 @@ pub enum SafeguardOverride {
         key: String,
         public_key_hash: [u8; 32],
     },
+    /// Returns destroyed or damaged material to a key.
+    RecoverKey(KeyRecoveryRequest),
+}
+
+/// What the operators sign to recover a key.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct KeyRecoveryRequest {
+    pub key: KeyId,
+    /// The namespace and the name of the key, for the signers to read.
+    pub name: String,
+    /// One more than the key's recoveries so far, so that the signatures work only once.
+    pub number: u32,
+    pub versions: Vec<Version>,
+    /// The versions' material and metadata, encrypted to the cluster.
+    pub sealed: Vec<u8>,
 }
 
 impl SafeguardOverride {

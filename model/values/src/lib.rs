@@ -22,6 +22,7 @@ mod enums;
 mod finding;
 mod grant;
 mod kek_protection;
+mod key_recovery;
 mod object;
 mod patch;
 pub mod report;
@@ -43,6 +44,7 @@ pub use enums::{LoginMethod, NamespaceState, SinkKind, SyslogFraming, TokenKind,
 pub use finding::{Finding, Findings, Severity};
 pub use grant::{CreateGrant, Grant, GrantConstraints};
 pub use kek_protection::KekProtection;
+pub use key_recovery::{KeyRecovery, LostVersion};
 pub use object::optional_object;
 pub use patch::Patch;
 pub use secret_text::SecretText;

@@ -30,19 +30,15 @@ struct BackupReport {
     state_digest: String,
     /// The kits that can restore this backup without an HSM of its cluster.
     recovery_kits: Vec<CoveringKit>,
+    #[serde(skip)]
+    is_development: bool,
     #[serde(flatten)]
     coverage: Coverage,
 }
 
-pub(crate) fn verify(options: &Verify, global: &GlobalOptions) -> ExitCode {
+pub(crate) fn verify(options: &Verify, without_kit: bool, global: &GlobalOptions) -> ExitCode {
     let printed = verify_backup(options).and_then(|verified| {
         verified.coverage.print_warnings();
-        if verified.recovery_kits.is_empty() {
-            print_stderr(
-                "warning: no recovery kit opens this backup, so it is useless without an HSM of its \
-                 cluster. Take a new backup after `strongroom recovery-kit create`",
-            );
-        }
         global.show(&verified, |verified| {
             let contents = [
                 ("cluster", verified.cluster_id.clone()),
@@ -59,7 +55,15 @@ pub(crate) fn verify(options: &Verify, global: &GlobalOptions) -> ExitCode {
             let linked =
                 describe_linked(&verified.census.linked_keys).map(|text| ("linked keys", text));
             facts(contents.into_iter().chain(linked).chain(verified.coverage.facts()))
-        })
+        })?;
+        if !verified.recovery_kits.is_empty() {
+            Ok(())
+        } else if without_kit || verified.is_development {
+            print_stderr("warning: no recovery kit opens this backup, only an HSM of its cluster");
+            Ok(())
+        } else {
+            Err(CliError::local(cli::backup::WITHOUT_KIT))
+        }
     });
     match printed {
         Ok(()) => ExitCode::SUCCESS,
@@ -91,6 +95,8 @@ fn verify_backup(options: &Verify) -> Result<BackupReport, CliError> {
         bytes: summary.bytes,
         state_digest: summary.digest,
         recovery_kits: covering_kits(&records).map_err(to_error)?,
+        is_development: model::view::is_development(&records)
+            .map_err(|error| to_error(error.to_string()))?,
         coverage,
     })
 }

@@ -145,7 +145,7 @@ pub(super) fn read(
         accepts_incomplete: state.accept_incomplete,
     };
     let reader = BackupReader { identities, selection, scratch, progress: &TerminalProgress };
-    if is_file(source).map_err(|error| BackupFailure::inconclusive(&source.display(), &error))? {
+    if is_file(source)? {
         let backup = read_file(&reader, source)?;
         let mut coverage = Coverage::of(&backup)?;
         if let Some(parent) = source.parent().filter(|_| !is_stream(source)) {
@@ -177,17 +177,33 @@ pub(super) fn read(
     Ok((backup, coverage))
 }
 
+/// Reads and verifies a state, without looking for newer ones.
+pub(super) fn read_selected(
+    source: &Path,
+    identities: &Identities,
+    selection: Selection,
+    scratch: &Path,
+) -> Result<LoadedBackup, BackupFailure> {
+    let scratch = &|| scratch_file(scratch);
+    let reader = BackupReader { identities, selection, scratch, progress: &TerminalProgress };
+    if is_file(source)? {
+        return read_file(&reader, source);
+    }
+    reader.read_destination(&destination(source).map_err(BackupFailure::Inconclusive)?)
+}
+
 /// Whether a time of the replicated clock is ahead of this machine's. That clock never goes back,
 /// so it stands still until the true time has caught up.
 pub(super) fn is_in_future(time: wire::Time) -> bool {
     time.0.saturating_sub(wire::Time::now().0) > CLOCK_SKEW_MAX_MS
 }
 
-fn is_file(source: &Path) -> io::Result<bool> {
+pub(super) fn is_file(source: &Path) -> Result<bool, BackupFailure> {
     if is_bucket(source) {
         return Ok(source.extension().is_some_and(|end| end == "age" || end == "increment"));
     }
     backup_store::with_timeout(source, |path| Ok(!path.is_dir()))
+        .map_err(|error| BackupFailure::inconclusive(&source.display(), &error))
 }
 
 /// Whether the path names an inherited descriptor. Its writer may take any time, and it has no folder.

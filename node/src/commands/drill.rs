@@ -24,6 +24,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use self::staleness::{LiveBackup, Staleness};
+pub(super) use self::temporary_node::create_slot;
 use self::temporary_node::with_restored_node;
 use self::versions::{UnwrapResults, unwrap_all};
 use super::backup_source::{self, Coverage, Purpose};

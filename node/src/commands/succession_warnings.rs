@@ -42,7 +42,13 @@ pub(super) fn warnings(
              the token still has the same key"
         ));
     }
-    if view::backup_before_use(records)? {
+    if matches!(view::backup_before_use_mode(records)?, model::BackupBeforeUse::Acting(_)) {
+        all.push(
+            "`backup_before_use` acts as on: with a [backup] section, new keys and rotations are \
+             unusable until its destination works"
+                .to_owned(),
+        );
+    } else if view::backup_before_use(records)? {
         all.push(
             "`backup_before_use` stays on: new keys and rotations are unusable until this cluster has \
              a backup destination that works"

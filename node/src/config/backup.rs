@@ -23,6 +23,8 @@ pub(crate) struct BackupConfig {
     pub(crate) audit: bool,
     /// Whether to write increments between full backups.
     pub(crate) continuous: bool,
+    /// Whether a backup that no recovery kit opens counts as a success.
+    pub(crate) without_kit: bool,
 }
 
 /// Where a node stores its backups.
@@ -65,6 +67,7 @@ pub(super) fn read<'a>(
     }
     let audit = !section.has("audit") || reader.flag(&mut section, "audit");
     let continuous = !section.has("continuous") || reader.flag(&mut section, "continuous");
+    let without_kit = reader.flag(&mut section, "without_kit");
     reader.finish(section);
     Some(BackupConfig {
         interval: interval?,
@@ -73,6 +76,7 @@ pub(super) fn read<'a>(
         recipients: recipients?,
         audit,
         continuous,
+        without_kit,
     })
 }
 

@@ -71,10 +71,25 @@ pub(super) fn serve(
     let api = api.map(|port| port.listen()).transpose()?;
     let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
     if let Some(backup) = node.config.backup.clone() {
-        let BackupConfig { interval, destination, keep, recipients, audit, continuous } = backup;
+        let BackupConfig {
+            interval,
+            destination,
+            keep,
+            recipients,
+            audit,
+            continuous,
+            without_kit,
+        } = backup;
         let destination = destination.open();
-        let schedule =
-            BackupSchedule { interval, destination, keep, recipients, audit, continuous };
+        let schedule = BackupSchedule {
+            interval,
+            destination,
+            keep,
+            recipients,
+            audit,
+            continuous,
+            without_kit,
+        };
         member.backups.configure(schedule);
     }
     let mut cluster_tasks =

@@ -51,6 +51,7 @@ impl OperatorConsent {
             Some(SafeguardOverride::LinkAgain { .. }) => {
                 ("linking a private key again needs", "key link --public-key-hash HASH")
             }
+            Some(SafeguardOverride::RecoverKey(_)) => ("recovering a key needs", "key recover"),
             Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
         let signature_error = |reason: &str| {

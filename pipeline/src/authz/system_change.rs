@@ -66,6 +66,7 @@ system_changes! {
     RecordBackup,
     // The progress of continuous backup.
     BeginContinuousBackup, RecordBackupChain, RecordBackupProgress, RecordBackupDestination,
+    RecordBackupSharing,
     // A member's report that it has purged destroyed keys from its files.
     RecordPurge,
     // These have no caller: the leader publishes CRLs, and an ACME revocation can be signed with

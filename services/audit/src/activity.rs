@@ -304,7 +304,7 @@ impl ActivityScan {
 fn risk(leaf: &LeafOf<&str>) -> Option<KeyRisk> {
     match leaf.action {
         "export_key" | "back_up_key" | "import_key" | "restore_key" | "link_key"
-        | "link_version" => Some(KeyRisk::Material),
+        | "link_version" | "recover_key" => Some(KeyRisk::Material),
         // With two keys, one of them was wrapped under the other.
         "wrap" if leaf.keys.len() > 1 => Some(KeyRisk::Material),
         "sign" | "mac" | "make_csr" | "sign_certificate" | "issue_certificate"

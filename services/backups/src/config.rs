@@ -30,6 +30,8 @@ pub struct BackupSchedule {
     pub audit: bool,
     /// Whether to write increments between full backups.
     pub continuous: bool,
+    /// Whether the operator accepts backups that no recovery kit opens.
+    pub without_kit: bool,
 }
 
 impl BackupSchedule {

@@ -132,9 +132,13 @@ impl FullBackupWriter {
         BACKUP_SECONDS.record(prepared.started_at.elapsed());
         let backup = VerifiedBackup { bytes, ..prepared.file };
         let contents = prepared.contents;
-        recorder
-            .record(BackupRecord { contents, ..recorder.describe_file(&backup, cluster) })
-            .await;
+        let record = BackupRecord { contents, ..recorder.describe_file(&backup, cluster) };
+        // The steps go on as after a success, because a surviving HSM opens the file.
+        if recorder.lacks_kit(&record) && !self.schedule.without_kit {
+            tracing::error!(error = crate::view::NO_KIT, "a scheduled backup failed");
+            crate::metrics::BACKUP_FAILURES.inc();
+        }
+        recorder.record(record).await;
         Ok(backup)
     }
 

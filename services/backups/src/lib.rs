@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod archives;
+mod before_use;
 mod config;
 mod drill;
 mod full;

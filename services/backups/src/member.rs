@@ -306,6 +306,7 @@ impl MemberBackups {
             state: lock(&self.steps).destination_state(&self.config),
             target: Some(self.target.clone()),
             has_audit_archive: self.archiver.is_current(),
+            needs_kit: !self.schedule.without_kit,
         }
     }
 }

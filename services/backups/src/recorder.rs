@@ -168,6 +168,12 @@ impl BackupRecorder {
         }
     }
 
+    /// Whether a backup must be reported as failed, because no recovery kit opens it.
+    pub(crate) fn lacks_kit(&self, backup: &BackupRecord) -> bool {
+        backup.contents.as_ref().is_some_and(|contents| contents.kits.is_empty())
+            && !self.handles.local.read(|view| view::is_development(view)).unwrap_or(false)
+    }
+
     /// Describes a download that starts now.
     pub(crate) fn describe_download(
         &self,

@@ -23,7 +23,7 @@ use crate::metrics::{BACKUP_LAG, BACKUP_LAST_VERIFIED, BACKUP_NEWEST, BACKUP_REC
 use crate::recorder::{COMMIT_TIMEOUT, file_of};
 use crate::step::{BackupReason, BackupState, Decision, MemberStatus, Poll, Schedule, Task};
 use crate::stream::BackupService;
-use crate::view::backup_view;
+use crate::view::{NO_KIT, backup_view};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The poll interval of a node that writes increments. Changes are not stored while a chain is missing.
@@ -84,6 +84,7 @@ impl ScheduledBackups {
         tokio::join!(
             Box::pin(self.coordinate()),
             own,
+            Box::pin(self.maintain_default()),
             self.publish_metrics(),
             self.service.recorder.run()
         );
@@ -140,7 +141,18 @@ impl ScheduledBackups {
         }
         let recorded = self.service.recorder.newest_scheduled(&state).ok().flatten();
         let lag = Span(u64::try_from(self.lag(&state).as_millis()).unwrap_or(u64::MAX));
-        Some(backup_view(&state, recorded.as_ref(), &statuses, chains, &destinations, lag))
+        let mut view =
+            backup_view(&state, recorded.as_ref(), &statuses, chains, &destinations, lag);
+        // A kit that was created later opens the backup together with its increments.
+        if view.failed.is_none()
+            && let Some(backup) = recorded
+            && self.service.recorder.lacks_kit(&backup)
+            && destinations.iter().any(|(_, status)| status.needs_kit)
+            && !view.continuous.as_ref().is_some_and(|chain| chain.is_recoverable)
+        {
+            view.failed = Some((backup.node, NO_KIT.into()));
+        }
+        Some(view)
     }
 
     /// Starts a backup at the leader's request, without waiting for it to finish.
@@ -308,7 +320,7 @@ impl ScheduledBackups {
         statuses
     }
 
-    async fn chain_statuses(&self) -> Vec<(NodeId, ChainStatus)> {
+    pub(crate) async fn chain_statuses(&self) -> Vec<(NodeId, ChainStatus)> {
         let handles = &self.service.handles;
         let mut statuses = handles.cluster.chain_statuses().await;
         statuses.push((handles.local.node_id(), self.chain_status()));
@@ -329,7 +341,9 @@ impl ScheduledBackups {
     }
 
     fn chain_status(&self) -> ChainStatus {
-        self.member.get().and_then(|member| member.chain_status().ok()).unwrap_or_default()
+        let Some(member) = self.member.get() else { return ChainStatus::default() };
+        let is_continuous = member.config.is_continuous;
+        member.chain_status().unwrap_or(ChainStatus { is_continuous, ..ChainStatus::default() })
     }
 
     /// Returns `None` if this node writes no increments.

@@ -83,6 +83,11 @@ impl MemberBackups {
     /// it, and a restore would lack keys that were used.
     pub(crate) async fn check_sharing(&self, base: BackupName) -> Result<(), Error> {
         let local = &self.service.handles.local;
+        // Only a restored cluster's first chain shows whether the default can go on acting.
+        let mode = local.read(|view| view::backup_before_use_mode(view))?;
+        if mode != model::BackupBeforeUse::On && self.service.state()?.chain.is_none() {
+            return Ok(());
+        }
         let mut voters = local.read(|view| view::present_members(view))?;
         voters.retain(|member| member.has_vote() && member.role.may_lead());
         let new = ChainBase { file: base.to_string(), recipients: self.config.recipients };

@@ -65,6 +65,11 @@ pub struct BackupStream {
 }
 
 impl BackupStream {
+    /// Whether the caller should treat the backup as failed, because no recovery kit opens it.
+    pub fn lacks_kit(&self) -> bool {
+        self.recorder.lacks_kit(&self.record)
+    }
+
     /// Returns the next encrypted chunk. The backup is incomplete and unusable if the stream yields
     /// an error or ends before `bytes` bytes.
     pub async fn next_chunk(&mut self) -> Option<io::Result<Bytes>> {

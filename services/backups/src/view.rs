@@ -12,6 +12,9 @@ use model_types::{NodeId, Span};
 use crate::recorder::file_of;
 use crate::step::BackupState;
 
+pub(crate) const NO_KIT: &str = "it is stored, but no recovery kit opens it. Run `strongroom recovery-kit \
+                                 create` and then `strongroom backup now`, or set `without_kit = true` in [backup]";
+
 /// `recorded` is the newest scheduled backup in the state. It names the node that wrote the backup,
 /// and is known even while that node is down.
 pub(crate) fn backup_view(

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
-    PatchAuditSettings, PatchBackupBeforeUse, PatchKekPolicy, PatchKeySettings, PatchMinting,
-    PatchPreferredZone, PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings,
-    ProtocolSettings, ProtocolSettingsPatch, Records, SafeguardsPatch, view,
+    AuditSettings, AuditSettingsPatch, BackupBeforeUse, Edit, FORMAT_8, KekPolicy, KekPolicyPatch,
+    KeySettings, KeySettingsPatch, PatchAuditSettings, PatchBackupBeforeUse, PatchKekPolicy,
+    PatchKeyProtection, PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings,
+    PatchSafeguards, PatchServeOn, PatchSettings, ProtocolSettings, ProtocolSettingsPatch, Records,
+    SafeguardsPatch, view,
 };
-use model_types::{Minting, ServeOn};
+use model_types::{Minting, ServeOn, Span};
 use pipeline::{
     ChangeCluster, ChangeResponse, Error, OperatorConsent, ReadCluster, ReadResponse,
     RequestContext,
@@ -57,6 +58,10 @@ pub struct ClusterSettings {
     pub preferred_zone: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backup_before_use: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_backup_before_use_unset: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destruction_after: Option<Span>,
 }
 
 /// A partial update of the cluster settings. Unset fields stay unchanged.
@@ -82,6 +87,15 @@ pub struct ClusterSettingsPatch {
     pub preferred_zone: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_before_use: Option<bool>,
+    /// Takes precedence over `backup_before_use`, in a state format that has an unset value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unsets_backup_before_use: bool,
+    #[serde(default, skip_serializing_if = "keeps")]
+    pub destruction_after: Edit<Span>,
+}
+
+fn keeps(edit: &Edit<Span>) -> bool {
+    edit.is_keep()
 }
 
 impl SettingsService {
@@ -125,6 +139,8 @@ impl SettingsService {
             protocols,
             preferred_zone,
             backup_before_use,
+            unsets_backup_before_use,
+            destruction_after,
         } = patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
@@ -136,6 +152,7 @@ impl SettingsService {
         let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = decision.await?;
         let minting = minting.filter(|requested| Some(*requested) != before.minting);
         let serve_on = serve_on.filter(|requested| Some(*requested) != before.serve_on);
+        let has_format_8 = cluster.as_ref().is_some_and(|cluster| cluster.format >= FORMAT_8);
         if let Some(cluster) = cluster {
             let current = before.settings.min_destruction_after;
             let mut overrides = SafeguardOverride::for_settings(
@@ -184,16 +201,26 @@ impl SettingsService {
         };
         let preferred_zone =
             preferred_zone.or(before.preferred_zone.clone()).filter(|zone| !zone.is_empty());
-        let done = if let Some(is_on) = backup_before_use {
-            let zone = (preferred_zone != before.preferred_zone)
-                .then(|| preferred_zone.clone().unwrap_or_default());
-            let change = PatchBackupBeforeUse { others: up_to_protocols(up_to_audit), zone, is_on };
-            let _pause = if is_on && !before.backup_before_use {
-                self.backups.check_shared_destination(context.deadline).await?;
-                self.handles.system.pause_new_material(context.deadline).await?
-            } else {
-                None
+        let zone = (preferred_zone != before.preferred_zone)
+            .then(|| preferred_zone.clone().unwrap_or_default());
+        let is_on = before.backup_before_use && !before.is_backup_before_use_unset;
+        let _pause = if backup_before_use == Some(true) && !is_on {
+            self.backups.check_shared_destination(context.deadline).await?;
+            self.handles.system.pause_new_material(context.deadline).await?
+        } else {
+            None
+        };
+        let unsets = unsets_backup_before_use && has_format_8;
+        let done = if unsets || !destruction_after.is_keep() {
+            let change = PatchKeyProtection {
+                others: up_to_protocols(up_to_audit),
+                zone,
+                backup_before_use: if unsets { Edit::Clear } else { backup_before_use.into() },
+                destruction_after,
             };
+            self.handles.requests.commit(context, permit, change).await?
+        } else if let Some(is_on) = backup_before_use {
+            let change = PatchBackupBeforeUse { others: up_to_protocols(up_to_audit), zone, is_on };
             self.handles.requests.commit(context, permit, change).await?
         } else if preferred_zone != before.preferred_zone {
             let change = PatchPreferredZone {
@@ -225,6 +252,8 @@ impl SettingsService {
                 self.handles.requests.commit(context, permit, PatchSettings(settings)).await?;
             done.map(|(settings, revision)| (settings, before.kek, revision))
         };
+        // These settings depend on others. A dry run has changed none of them.
+        let after = self.handles.local.read(|view| ClusterSettings::load(view))?;
         let done = done.map(|(settings, kek, _)| ClusterSettings {
             settings,
             kek,
@@ -236,7 +265,12 @@ impl SettingsService {
             serve_on: serve_on.or(before.serve_on),
             protocols: Some(current.patched(&protocols.unwrap_or_default())),
             preferred_zone,
-            backup_before_use: backup_before_use.unwrap_or(before.backup_before_use),
+            backup_before_use: backup_before_use
+                .filter(|_| !unsets)
+                .unwrap_or(after.backup_before_use),
+            is_backup_before_use_unset: unsets
+                || (backup_before_use.is_none() && after.is_backup_before_use_unset),
+            destruction_after: destruction_after.value().or(after.destruction_after),
         });
         Ok(ChangeResponse { revision: None, ..done })
     }
@@ -256,6 +290,11 @@ impl ClusterSettings {
             protocols: Some(view::protocol_settings(records)?),
             preferred_zone: view::preferred_zone(records)?,
             backup_before_use: view::backup_before_use(records)?,
+            is_backup_before_use_unset: !matches!(
+                view::backup_before_use_mode(records)?,
+                BackupBeforeUse::On | BackupBeforeUse::Off
+            ),
+            destruction_after: Some(view::destruction_after(records)?),
         })
     }
 }

@@ -1,14 +1,19 @@
-//! Finds the credentials that expire soon and have no replacement.
+//! Finds the credentials that expire soon and have no replacement, and the needed keys that will be erased.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use model::{CredentialLifetime, LifetimeKind};
-use model_types::{Span, Time};
+use model::{BlockedUse, CredentialLifetime, Key, LifetimeKind, Records, StateReadError, view};
+use model_types::{Namespace, Span, Time};
 use pipeline::{Error, LocalState};
 
 const NOTICE_MAX: Span = Span::from_hours(30 * 24);
+/// A key is in use if it was used within this time.
+const USE_PERIOD: Span = Span::from_hours(30 * 24);
+/// How long a failed call is reported. It covers a job that runs once a week.
+const BLOCKED_USE_AGE_MAX: Span = Span::from_hours(8 * 24);
+const KEY_PAGE_SIZE: usize = 1_000;
 /// A scan's result is reused for this long for each full page that it read. A small cluster is thus
 /// always current, and the average cost of scanning does not grow with the number of credentials.
 const REUSE_PER_PAGE: Duration = Duration::from_millis(500);
@@ -25,12 +30,14 @@ pub(crate) struct ExpiringGroup {
 #[derive(Clone, Debug)]
 pub(crate) struct ExpiryScanner {
     local: LocalState,
-    last: Arc<Mutex<Option<Scan>>>,
+    last: Arc<Mutex<Option<Arc<Scan>>>>,
 }
 
 #[derive(Debug)]
-struct Scan {
-    groups: Arc<[ExpiringGroup]>,
+pub(crate) struct Scan {
+    pub(crate) groups: Vec<ExpiringGroup>,
+    /// The keys in use that expire soon.
+    pub(crate) keys: Vec<Key>,
     valid_until: Instant,
 }
 
@@ -39,13 +46,13 @@ impl ExpiryScanner {
         Self { local, last: Arc::default() }
     }
 
-    pub(crate) async fn list(&self) -> Result<Arc<[ExpiringGroup]>, Error> {
+    pub(crate) async fn list(&self) -> Result<Arc<Scan>, Error> {
         let scanner = self.clone();
         let task = tokio::task::spawn_blocking(move || {
             let mut last = scanner.last.lock().unwrap_or_else(PoisonError::into_inner);
             let valid = last.take().filter(|scan| Instant::now() < scan.valid_until);
-            let scan = valid.map_or_else(|| scanner.scan(), Ok)?;
-            Ok(Arc::clone(&last.insert(scan).groups))
+            let scan = valid.map_or_else(|| scanner.scan().map(Arc::new), Ok)?;
+            Ok(Arc::clone(last.insert(scan)))
         });
         task.await.map_err(|error| Error::Internal(error.to_string()))?
     }
@@ -67,9 +74,48 @@ impl ExpiryScanner {
                 reuse += REUSE_PER_PAGE;
             }
         }
-        let groups = expiring(&credentials, local.now()).into();
-        Ok(Scan { groups, valid_until: Instant::now() + reuse })
+        let now = local.now();
+        let mut keys = Vec::new();
+        let mut after = None;
+        loop {
+            after = local.read(|view| expiring_keys(view, now, after.as_deref(), &mut keys))?;
+            if after.is_none() {
+                break;
+            }
+            reuse += REUSE_PER_PAGE;
+        }
+        Ok(Scan { groups: expiring(&credentials, now), keys, valid_until: Instant::now() + reuse })
     }
+}
+
+/// Adds a page of the keys in use that expire soon to `found`, and returns the next page's cursor.
+fn expiring_keys(
+    records: &dyn Records,
+    now: Time,
+    after: Option<&[u8]>,
+    found: &mut Vec<Key>,
+) -> Result<Option<Vec<u8>>, StateReadError> {
+    let until = now.plus(NOTICE_MAX);
+    let (page, next) = view::keys_with_dates(records, until, after, KEY_PAGE_SIZE)?;
+    for key in page {
+        if key.namespace != Namespace::SYSTEM
+            && !key.is_deleted()
+            && key.lifecycle.expires_at.is_some_and(|at| at <= until)
+            && view::key_usage(records, key.id)?
+                .last
+                .is_some_and(|last| now <= last.plus(USE_PERIOD))
+        {
+            found.push(key);
+        }
+    }
+    Ok(next)
+}
+
+pub(crate) fn blocked_uses(
+    records: &dyn Records,
+    now: Time,
+) -> Result<Vec<BlockedUse>, StateReadError> {
+    view::blocked_uses(records, Time(now.0.saturating_sub(BLOCKED_USE_AGE_MAX.0)))
 }
 
 /// Returns the groups in the order of their first expiry. A credential counts as replaced if its

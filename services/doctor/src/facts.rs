@@ -32,6 +32,8 @@ pub(crate) struct Facts {
     pub(crate) is_chain_unconfirmed: bool,
     pub(crate) backup_loss: Option<BackupLoss>,
     pub(crate) backup_before_use: bool,
+    /// Why the unset `backup_before_use` no longer acts as on.
+    pub(crate) backup_before_use_stopped: Option<String>,
     pub(crate) drills: Drills,
     pub(crate) backup_targets: Vec<(BackupTarget, Vec<NodeId>)>,
     pub(crate) operator_threshold: u16,
@@ -67,6 +69,10 @@ pub(crate) struct Facts {
     /// The destructions and expiries that a restore or recovery has inherited.
     pub(crate) pending_erasures: Vec<model::PendingErasure>,
     pub(crate) unnamed_erasures: usize,
+    /// The keys in use that expire soon, and the number of further ones that are not named.
+    pub(crate) expiring_keys: (Vec<model::Key>, usize),
+    /// The recent calls on keys that wait for their destruction, and the number of further ones.
+    pub(crate) blocked_uses: (Vec<model::BlockedUse>, usize),
 }
 
 /// What the leader's status and the members report about the cluster.

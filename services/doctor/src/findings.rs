@@ -2,6 +2,7 @@
 
 mod backup_keys;
 mod backups;
+mod keys;
 mod protection;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ pub(crate) fn findings(facts: &Facts) -> Vec<Finding> {
         backups::emptied_folder,
         backups::lost_files,
         backups::blocked_material,
+        backups::stopped_default,
         backups::linked_keys,
         backup_keys::differing_targets,
         backup_keys::classic_recipients,
@@ -52,6 +54,7 @@ pub(crate) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut all: Vec<_> = facts.members.iter().flat_map(member).collect();
     all.extend(facts.pending_erasures.iter().map(pending_erasure));
     all.extend(unnamed_erasures(facts.unnamed_erasures));
+    all.extend(keys::endangered(facts));
     all.extend(checks.iter().filter_map(|check| check(facts)));
     all.extend(facts.foreign_backups.iter().map(|found| backups::foreign(facts, found)));
     all.extend(facts.failing_sinks.iter().map(|id| failing_sink(id.as_deref())));

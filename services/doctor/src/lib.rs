@@ -17,9 +17,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use backup_store::Drills;
-use model::{
-    BackupRecord, CredentialId, LifetimeKind, PendingErasure, Principal, Records, Token, view,
-};
+use model::{BackupRecord, CredentialId, Key, LifetimeKind, Principal, Records, Token, view};
 use model_types::{Namespace, Right, Scope, Time, TokenRole};
 use pipeline::{AuthorizationContext, CallerRequests, Error, LocalState, RequestContext};
 use values::Findings;
@@ -32,8 +30,8 @@ pub use self::monitor::METRICS;
 
 /// The most groups of expiring credentials that get a finding of their own.
 const NAMED_GROUPS_MAX: usize = 20;
-/// The maximum number of pending erasures that are reported individually. The rest are only counted.
-const NAMED_ERASURES_MAX: usize = 100;
+/// The maximum number of keys that one kind of finding names. The rest are only counted.
+const NAMED_KEYS_MAX: usize = 100;
 /// How many destructions and expiries of each kind are examined.
 const ERASURE_CANDIDATES_MAX: usize = 2_000;
 /// How many tokens with the name `bootstrap` are examined.
@@ -76,12 +74,12 @@ impl Doctor {
         let known = report.unrecorded_backups.into_iter().chain(recorded);
         let own = known.filter(|backup| backup.cluster == report.cluster);
         let backup = own.max_by_key(BackupRecord::recency);
-        let expiring = self.expiries.list().await?;
+        let scan = self.expiries.list().await?;
         let facts = self.requests.read_authenticated_locally(context, |authz| {
             let may = |right| authz.is_allowed(right, &Scope::Cluster);
             let sees_file = may(Right::MakeBackup)? || may(Right::ReadAudit)?;
             let sees_sinks = may(Right::ListAuditSinks)?;
-            let (expiring, unnamed_expiring) = split_by_visibility(authz, &expiring)?;
+            let (expiring, unnamed_expiring) = split_by_visibility(authz, &scan.groups)?;
             let authority = match view::next_cluster_ca(authz)? {
                 Some(next) => Some(next.authority),
                 None => view::cluster_ca(authz)?,
@@ -92,7 +90,11 @@ impl Doctor {
                     authz.is_allowed(Right::ListKeys, &Scope::Namespace(ca.namespace.clone()))?;
                 expiring_cas.push(is_visible.then_some(ca));
             }
-            let (pending_erasures, unnamed_erasures) = pending_erasures(authz)?;
+            let (pending_erasures, unnamed_erasures) = name_visible(
+                authz,
+                view::pending_erasures(authz, ERASURE_CANDIDATES_MAX)?,
+                |pending| &pending.key,
+            )?;
             let backups = report.backups.as_ref();
             let foreign = backups.iter().flat_map(|backups| &backups.foreign_backups);
             let foreign = foreign.map(|(node, count, names)| ForeignBackups {
@@ -123,6 +125,7 @@ impl Doctor {
                 },
                 backup_loss: view::backup_loss(authz)?,
                 backup_before_use: view::backup_before_use(authz)?,
+                backup_before_use_stopped: view::backup_before_use_mode(authz)?.stop_reason(),
                 drills: Drills::read(authz, backups, self.local.now())?,
                 backup_targets: backups.map(|backups| backups.targets.clone()).unwrap_or_default(),
                 operator_threshold: report.operators.threshold,
@@ -152,6 +155,12 @@ impl Doctor {
                 unnamed_expiring,
                 pending_erasures,
                 unnamed_erasures,
+                expiring_keys: name_visible(authz, scan.keys.iter().cloned(), |key| key)?,
+                blocked_uses: name_visible(
+                    authz,
+                    expiry::blocked_uses(authz, authz.now())?,
+                    |blocked| &blocked.key,
+                )?,
             })
         })?;
         Ok(Findings { findings: findings::findings(&facts) })
@@ -189,16 +198,18 @@ fn split_by_visibility(
     Ok((named, unnamed))
 }
 
-/// Returns the inherited destructions and expiries to name, and the number of the others.
-fn pending_erasures(
+/// Returns the items whose keys to name, and the number of the others.
+fn name_visible<T>(
     authz: &AuthorizationContext<'_>,
-) -> Result<(Vec<PendingErasure>, usize), Error> {
+    items: impl IntoIterator<Item = T>,
+    key: fn(&T) -> &Key,
+) -> Result<(Vec<T>, usize), Error> {
     let mut named = Vec::new();
     let mut unnamed = 0;
-    for pending in view::pending_erasures(authz, ERASURE_CANDIDATES_MAX)? {
-        let namespace = Scope::Namespace(pending.key.namespace.clone());
-        if named.len() < NAMED_ERASURES_MAX && authz.is_allowed(Right::ListKeys, &namespace)? {
-            named.push(pending);
+    for item in items {
+        let namespace = Scope::Namespace(key(&item).namespace.clone());
+        if named.len() < NAMED_KEYS_MAX && authz.is_allowed(Right::ListKeys, &namespace)? {
+            named.push(item);
         } else {
             unnamed += 1;
         }

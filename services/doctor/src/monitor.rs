@@ -1,4 +1,4 @@
-//! Publishes the metrics for a missing recovery kit, expiring credentials and waiting approvals.
+//! Publishes the metrics for a missing recovery kit, expiring credentials and keys, and waiting approvals.
 //!
 //! Only the leader publishes them, because a partitioned node would keep exporting stale values.
 
@@ -15,6 +15,11 @@ telemetry::metrics! {
     /// Long-lived credentials and client certificates that expire soon and have no replacement. Only
     /// on the leader.
     CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
+    /// Keys that were used in the last 30 days and expire within 30 days. Only on the leader.
+    KEYS_EXPIRING: DynamicVec<Gauge> = "strongroom_keys_expiring";
+    /// Keys and versions that wait for their destruction, and on which a call failed in the last 8
+    /// days. Only on the leader.
+    KEYS_BLOCKED: DynamicVec<Gauge> = "strongroom_keys_with_blocked_use";
     /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
     CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
     /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
@@ -39,6 +44,8 @@ impl Doctor {
                     &CAS_EXPIRING,
                     &CRLS_EXPIRING,
                     &CREDENTIALS_EXPIRING,
+                    &KEYS_EXPIRING,
+                    &KEYS_BLOCKED,
                     &APPROVALS_WAITING,
                     &APPROVALS_OLDEST,
                 ] {
@@ -73,7 +80,11 @@ impl Doctor {
             .set(local.read(|view| crate::authorities::expiring_cas(view, now))?.len());
         CRLS_EXPIRING.of(&[]).set(local.read(|view| crate::authorities::expiring_crls(view, now))?);
         let expiring = self.expiries.list().await?;
-        CREDENTIALS_EXPIRING.of(&[]).set(expiring.iter().map(|group| group.count).sum::<usize>());
+        CREDENTIALS_EXPIRING
+            .of(&[])
+            .set(expiring.groups.iter().map(|group| group.count).sum::<usize>());
+        KEYS_EXPIRING.of(&[]).set(expiring.keys.len());
+        KEYS_BLOCKED.of(&[]).set(local.read(|view| crate::expiry::blocked_uses(view, now))?.len());
         Ok(())
     }
 }

@@ -57,6 +57,9 @@ fn healthy() -> Facts {
         is_chain_unconfirmed: false,
         backup_loss: None,
         backup_before_use: false,
+        backup_before_use_stopped: None,
+        expiring_keys: (Vec::new(), 0),
+        blocked_uses: (Vec::new(), 0),
         drills: Drills {
             cluster: Some(cluster),
             now: NOW,

@@ -265,6 +265,7 @@ impl Subscriber for KeyCache {
                     | ClusterChange::PatchProtocolSettings(_)
                     | ClusterChange::PatchPreferredZone(_)
                     | ClusterChange::PatchBackupBeforeUse(_)
+                    | ClusterChange::PatchKeyProtection(_)
             )
         ) {
             self.wipe();

@@ -109,7 +109,7 @@ fn load_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Key, Err
 
 /// Like [`load_key`], but does not copy the key that authorization has already decoded.
 fn load_shared_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Arc<Key>, Error> {
-    Ok(apply_dates(authz, authz.key(name)?.ok_or_else(|| key_not_found(name))?))
+    apply_dates(authz, authz.key(name)?.ok_or_else(|| key_not_found(name))?)
 }
 
 /// Loads a second key that the request needs, such as a wrapping key. Only callers who have `right`
@@ -120,7 +120,7 @@ fn load_other_key(
     (right, aad): (Right, &[u8]),
 ) -> Result<Arc<Key>, Error> {
     if let Some(key) = authz.key(name)? {
-        return Ok(apply_dates(authz, key));
+        return apply_dates(authz, key);
     }
     let scope = Scope::Key(authz.request().namespace.clone(), name.clone());
     authz.require(right, &scope, Context { aad, ..authz.policy_context() })?;
@@ -131,10 +131,12 @@ fn key_not_found(name: &KeyName) -> Error {
     Error::not_found(EntityKind::Key, format!("the key {name}"))
 }
 
-fn apply_dates(authz: &AuthorizationContext<'_>, mut key: Arc<Key>) -> Arc<Key> {
+fn apply_dates(authz: &AuthorizationContext<'_>, mut key: Arc<Key>) -> Result<Arc<Key>, Error> {
     if key.next_transition_at().is_some_and(|at| at <= authz.now()) {
-        key = Arc::new(Arc::unwrap_or_clone(key).as_of(authz.now()));
+        // The settings decide only the time of the erasure, so they need not be in the read set.
+        let stored = Arc::unwrap_or_clone(key);
+        key = Arc::new(model::view::key_as_of(&authz.untracked(), stored, authz.now())?);
     }
     authz.expire_at(key.next_transition_at());
-    key
+    Ok(key)
 }

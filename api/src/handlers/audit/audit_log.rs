@@ -278,7 +278,7 @@ async fn read_json_lines(reader: &AuditReader, next: &mut u64) -> Result<Vec<u8>
 }
 
 fn body(media_type: &'static str, body: impl Into<Body>) -> StreamedReply {
-    StreamedReply { index: None, media_type, bytes: None, body: body.into() }
+    StreamedReply { index: None, flag: None, media_type, bytes: None, body: body.into() }
 }
 
 fn is_set(call: &RestRequest, flag: Parameter) -> bool {

@@ -64,6 +64,7 @@ fn stream_parts(parts: mpsc::Receiver<ReportPart>, call: &RestRequest) -> Stream
             Some((line, (parts, request_id)))
         });
     StreamedReply {
+        flag: None,
         index: None,
         media_type: wire::JSON_LINES,
         bytes: None,

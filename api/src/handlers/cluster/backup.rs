@@ -29,6 +29,7 @@ pub(crate) async fn create(
     let backup = dispatcher.backup(&call.request, &recipients, call.parameter(FILE.name)).await?;
     Ok(StreamedReply {
         index: Some(backup.index),
+        flag: backup.lacks_kit().then_some(wire::header::WITHOUT_KIT),
         media_type: wire::OCTETS,
         bytes: Some(backup.bytes),
         body: Body::from_stream(stream::unfold(backup, |mut backup| async move {

@@ -43,6 +43,8 @@ fn to_response(
         protocols,
         preferred_zone,
         backup_before_use,
+        is_backup_before_use_unset,
+        destruction_after,
     }: &ClusterSettings,
 ) -> HandlerResult {
     let protocols = protocols.unwrap_or_default();
@@ -60,6 +62,8 @@ fn to_response(
         draft_algorithms: keys.draft_algorithms,
         preferred_zone: preferred_zone.clone(),
         backup_before_use: *backup_before_use,
+        backup_before_use_unset: *is_backup_before_use_unset,
+        destruction_after: destruction_after.map(|span| wire::Span(span.0)),
         minting: *minting,
         serve_on: Some(serve_on.unwrap_or(ServeOn::Leader)),
         plaintext_export: Some(protocols.plaintext_export),
@@ -123,6 +127,8 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Ap
         consent: consent(body.statement.clone(), body.signatures.clone())?,
         preferred_zone: patched(&body.preferred_zone, String::new()),
         backup_before_use: patched(&body.backup_before_use, false),
+        unsets_backup_before_use: body.backup_before_use == Patch::Clear,
+        destruction_after: render::edit(&body.destruction_after, render::span),
         serve_on: patched(&body.serve_on, ServeOn::Leader),
         protocols: Some(ProtocolSettingsPatch {
             plaintext_export: patched(&body.plaintext_export, protocols.plaintext_export),

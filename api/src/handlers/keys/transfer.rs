@@ -2,8 +2,8 @@
 
 use crypto::SecretBytes;
 use gateway::requests::{
-    BackUpKey, ExportKey, ImportKey, MakeImportParameters, MigrateKey, RestoreKey,
-    ShowBackupRecipient, Unwrap, Wrap,
+    BackUpKey, ExportKey, ImportKey, MakeImportParameters, MigrateKey, RecoverKey, RestoreKey,
+    ShowBackupRecipient, ShowKeyRecovery, Unwrap, Wrap,
 };
 use gateway::{
     Dispatcher, ExportItem, ImportItem, MigratedKey, MigratedVersion, OperationResult, Services,
@@ -19,6 +19,7 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::render;
 use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
 
 pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
@@ -152,6 +153,27 @@ pub(crate) async fn restore(dispatcher: Dispatcher<Services>, call: RestRequest)
             .dispatch(&call.request, &RestoreKey { backup: backup.0, name, must_be_new: false })
             .await,
     )
+}
+
+pub(crate) const LOST_VERSION: Parameter =
+    Parameter { name: "version", values: &[], description: "Examines only this version" };
+
+pub(crate) async fn show_recovery(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let name = call.key_name()?;
+    let version = call.parameter(LOST_VERSION.name).map(str::parse).transpose();
+    let version = version.map_err(|_| ApiError::invalid("`version` must be a version number"))?;
+    let request = ShowKeyRecovery { name, version: version.map(Version) };
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |it| Reply::json(&it))
+}
+
+pub(crate) async fn recover(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let wire::RecoverKey { statement, signatures } = call.json()?;
+    let consent = gateway::OperatorConsent { statement: statement.0, signatures: signatures.0 };
+    manage::change_reply(dispatcher.dispatch(&call.request, &RecoverKey { name, consent }).await)
 }
 
 pub(crate) async fn backup_recipient(

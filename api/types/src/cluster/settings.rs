@@ -9,9 +9,13 @@ use crate::{
 /// The settings that all members share.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[expect(clippy::struct_excessive_bools, reason = "the settings are independent of each other")]
 pub struct Settings {
-    /// The minimum and default waiting period before a scheduled destruction takes place.
+    /// The minimum waiting period before a scheduled destruction takes place.
     pub min_destruction_after: Span,
+    /// The waiting period of a destruction that names none, and of an expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destruction_after: Option<Span>,
     /// How long the cluster remembers an `Idempotency-Key`.
     pub idempotency_window: Span,
     /// The leader rotates the KEK when it reaches this age. `0s` disables rotation by age.
@@ -58,6 +62,10 @@ pub struct Settings {
     /// Whether new key material is unusable until it is in a backup that a recovery kit opens.
     #[serde(default)]
     pub backup_before_use: bool,
+    /// Whether `backup_before_use` is unset. It then acts as on while the cluster has a recovery kit
+    /// and a shared backup destination.
+    #[serde(default)]
+    pub backup_before_use_unset: bool,
 }
 
 /// What AWS clients see in ARNs. It cannot be changed.
@@ -98,6 +106,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             min_destruction_after: Span::from_hours(24),
+            destruction_after: None,
             idempotency_window: Span::from_hours(24),
             kek_rotation_period: Span::from_days(90),
             kek_wraps_max: 1 << 30,
@@ -115,6 +124,7 @@ impl Default for Settings {
             aws: None,
             preferred_zone: None,
             backup_before_use: false,
+            backup_before_use_unset: true,
         }
     }
 }
@@ -129,6 +139,11 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub min_destruction_after: Patch<Span>,
+    /// The waiting period of a destruction that names none, and of an expiry. The default is 30 days,
+    /// or `min_destruction_after` if that is longer or below 24 hours.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub destruction_after: Patch<Span>,
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub idempotency_window: Patch<Span>,

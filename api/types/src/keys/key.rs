@@ -354,12 +354,12 @@ pub struct UpdateKey {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ScheduleDestruction {
-    /// The waiting period during which you can cancel the destruction. The `min_destruction_after`
-    /// setting is both the minimum and the default.
+    /// The waiting period during which you can cancel the destruction. The default is the setting
+    /// `destruction_after`, and the minimum is `min_destruction_after`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
     /// Schedules the destruction even if the key or key version was used recently, as defined by
-    /// the `destruction_unused_for` setting.
+    /// the `destruction_unused_for` setting, or belongs to a CA whose certificate has not expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }

@@ -171,6 +171,17 @@ pub struct RestoreKey {
     pub name: Option<String>,
 }
 
+/// A request to return destroyed or damaged versions to a key. `strongroom key recover` creates it.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RecoverKey {
+    /// The statement that the operators signed. It contains the material, encrypted to the cluster.
+    pub statement: Bytes64,
+    /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
+    pub signatures: Bytes64,
+}
+
 /// The public key to which unrelated clusters encrypt key backups that this cluster can restore.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

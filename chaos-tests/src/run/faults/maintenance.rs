@@ -50,8 +50,8 @@ impl Injection<'_> {
         }
         self.restart_gracefully().await?;
         if let Some(destination) = destination {
-            destination.require_backup_before_use(&run.cluster).await?;
-            run.print("turned on backup_before_use");
+            destination.await_backup_before_use(&run.cluster).await?;
+            run.print("backup_before_use acts");
         }
         Ok(())
     }

@@ -147,8 +147,8 @@ async fn a_key_works_only_within_its_validity_period() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
-    eventually("it expires", async || get(&client, "k").await.unwrap()["state"] == "destroyed")
-        .await;
+    let state = async || get(&client, "k").await.unwrap()["state"].clone();
+    eventually("it expires", async || state().await == "destruction_scheduled").await;
     let mut released = Vec::new();
     each_entry(&client, |entry| {
         released.extend((entry.outcome == "released").then_some(entry.at.0));

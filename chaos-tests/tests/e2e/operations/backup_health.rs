@@ -19,7 +19,7 @@ const PREFIX: &str = "kms";
 const YEAR_SECONDS: u64 = 365 * 24 * 3_600;
 
 /// Starts a cluster with a recovery kit.
-async fn start(nodes: usize) -> DevCluster {
+pub(super) async fn start(nodes: usize) -> DevCluster {
     let cluster = DevCluster::start(&ClusterOptions { nodes, ..ClusterOptions::default() }).await;
     let key = cluster.operator_key.display();
     let create =
@@ -29,7 +29,7 @@ async fn start(nodes: usize) -> DevCluster {
 }
 
 /// Gives all nodes the folder `backup`, and returns its path.
-async fn back_up_to_folder(cluster: &mut DevCluster) -> PathBuf {
+pub(super) async fn back_up_to_folder(cluster: &mut DevCluster) -> PathBuf {
     let folder = cluster.folder().join("backup");
     fs::create_dir(&folder).unwrap();
     let section = format!(
@@ -40,7 +40,8 @@ async fn back_up_to_folder(cluster: &mut DevCluster) -> PathBuf {
     for node in 0..cluster.nodes.len() {
         cluster.reconfigure(node, |config| config + &section).await;
     }
-    require_backup_before_use(cluster).await;
+    let client = cluster.client();
+    eventually("the default", async || client.settings().await.unwrap().backup_before_use).await;
     folder
 }
 
@@ -54,7 +55,7 @@ async fn status(cluster: &DevCluster) -> BackupStatus {
 }
 
 /// Creates a key, and returns whether it was backed up in time for the response.
-async fn create_key(cluster: &DevCluster, name: &str) -> bool {
+pub(super) async fn create_key(cluster: &DevCluster, name: &str) -> bool {
     let request = CreateKey { name: name.into(), ..CreateKey::default() };
     cluster.client().create_key(&request).await.unwrap().backed_up.unwrap()
 }
@@ -73,7 +74,7 @@ async fn findings(cluster: &DevCluster) -> String {
     lines.join("\n")
 }
 
-async fn await_finding(cluster: &DevCluster, text: &str, is_present: bool) {
+pub(super) async fn await_finding(cluster: &DevCluster, text: &str, is_present: bool) {
     eventually(text, async || findings(cluster).await.contains(text) == is_present).await;
 }
 

@@ -16,6 +16,7 @@ macro_rules! archive_tests {
 
 pub(crate) mod certificates;
 mod expectations;
+mod key_recovery;
 mod make;
 mod migration;
 pub(crate) mod protocols;

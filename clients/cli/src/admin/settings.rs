@@ -12,10 +12,14 @@ use crate::{CliError, GlobalOptions, consent, input::values};
 
 #[derive(Args, Debug)]
 pub struct SetSettings {
-    /// The minimum, and default, waiting period before a key is destroyed. Less than 24h requires
+    /// The minimum waiting period before a key is destroyed. Less than 24h requires
     /// operator signatures
     #[arg(long, value_name = "DURATION")]
     min_destruction_after: Option<Span>,
+    /// The waiting period of a destruction that names none, and of an expiry; or `none` for the
+    /// default of 30 days
+    #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
+    destruction_after: Option<Patch<Span>>,
     /// How long the cluster remembers an `Idempotency-Key`
     #[arg(long, value_name = "DURATION")]
     idempotency_window: Option<Span>,
@@ -78,9 +82,9 @@ pub struct SetSettings {
     #[arg(long, value_name = "ZONE")]
     preferred_zone: Option<String>,
     /// Whether new key material is unusable until it is backed up. Turning this on needs a recovery
-    /// kit, and a bucket or a folder that all nodes share
-    #[arg(long, value_name = "BOOL")]
-    backup_before_use: Option<bool>,
+    /// kit, and a bucket or a folder that all nodes share. `default` acts as on while both exist
+    #[arg(long, value_name = "BOOL", value_parser = flag_or_default)]
+    backup_before_use: Option<Patch<bool>>,
     /// Whether new keys may be exportable in plaintext, as KMIP objects are by default
     #[arg(long, value_parser = one_of!(PlaintextExport))]
     plaintext_export: Option<PlaintextExport>,
@@ -190,7 +194,8 @@ impl SetSettings {
                 Some("none") => Patch::Clear,
                 zone => zone.map(str::to_owned).into(),
             },
-            backup_before_use: self.backup_before_use.into(),
+            backup_before_use: self.backup_before_use.clone().unwrap_or_default(),
+            destruction_after: self.destruction_after.clone().unwrap_or_default(),
             ..SettingsPatch::default()
         }
     }
@@ -201,10 +206,12 @@ fn table(settings: &Settings) -> Page {
         0 => "unlimited".to_owned(),
         rate => rate.to_string(),
     };
+    let unset = if settings.backup_before_use_unset { " (default)" } else { "" };
     let names = settings.certificate_names.join(", ");
     facts(
         [
             ("min_destruction_after", settings.min_destruction_after.to_string()),
+            ("destruction_after", or_dash(settings.destruction_after)),
             ("idempotency_window", settings.idempotency_window.to_string()),
             ("kek_rotation_period", settings.kek_rotation_period.to_string()),
             ("kek_wraps_max", settings.kek_wraps_max.to_string()),
@@ -232,11 +239,18 @@ fn table(settings: &Settings) -> Page {
             ("plaintext_export", or_dash(settings.plaintext_export)),
             ("kmip.ecb", or_dash(settings.kmip.map(|it| it.ecb))),
             ("kmip.process_compromised", or_dash(settings.kmip.map(|it| it.process_compromised))),
-            ("backup_before_use", settings.backup_before_use.to_string()),
+            ("backup_before_use", format!("{}{unset}", settings.backup_before_use)),
         ]),
     )
 }
 
 fn rate(text: &str) -> Result<u32, std::num::ParseIntError> {
     if text == "unlimited" { Ok(0) } else { text.parse() }
+}
+
+fn flag_or_default(text: &str) -> Result<Patch<bool>, &'static str> {
+    if text == "default" {
+        return Ok(Patch::Clear);
+    }
+    text.parse().map(Patch::Set).map_err(|_| "it must be `true`, `false` or `default`")
 }

@@ -231,6 +231,7 @@ fn settings(entry: &mut ExportedEntry) {
         < Some(Span::from_hours(24).0)
     {
         entry.omit("min_destruction_after", SIGNED);
+        entry.omit("destruction_after", "may be below the minimum of another cluster");
     }
     if fields::quantity(fields::get(&entry.fields, "audit.retention")).is_some() {
         entry.omit("audit.retention", SIGNED);

@@ -107,7 +107,8 @@ impl Kind {
                 section: "settings",
                 route: "cluster/settings",
                 name_field: None,
-                fields: "min_destruction_after destruction_unused_for min_rotation_period \
+                fields: "min_destruction_after destruction_after destruction_unused_for \
+                         min_rotation_period \
                          idempotency_window kek_rotation_period kek_wraps_max rewrap_rate \
                          certificate_names audit draft_algorithms serve_on plaintext_export kmip \
                          preferred_zone backup_before_use minting development",

@@ -73,6 +73,12 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("key release-name", &["strongroom key release-name orders"]),
     ("key erasure", &["strongroom key erasure customer-17 --purge --out certificate"]),
     ("key restore-name", &["strongroom key restore-name deleted-5f0c1d7e8a9b4c2d9e1f3a4b5c6d7e8f"]),
+    (
+        "key recover",
+        &[
+            "strongroom key recover orders --from /backups --identity backup.key --kit-share a.txt b.txt --operator-key operator.pem",
+        ],
+    ),
     ("key accept-exposure", &["strongroom key accept-exposure releases --reason INC-1234"]),
     ("key primary", &["strongroom key primary orders --version 2"]),
     (

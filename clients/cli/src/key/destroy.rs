@@ -14,11 +14,11 @@ use crate::{CliError, GlobalOptions};
 pub struct Destroy {
     #[command(flatten)]
     target: KeySelector,
-    /// The waiting period before destruction; default: the cluster's `min_destruction_after`
+    /// The waiting period before destruction; default: the cluster's `destruction_after`, normally 30 days
     #[arg(long, value_name = "DURATION")]
     after: Option<Span>,
     /// Proceed even if the key was used within the key's or the cluster's `destruction_unused_for`
-    /// period
+    /// period, or belongs to a CA whose certificate has not expired
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation

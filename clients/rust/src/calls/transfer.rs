@@ -73,6 +73,17 @@ impl Client {
         self.value(self.post_request("/v1/keys/restore".to_owned(), body))
     }
 
+    /// Lists the destroyed and damaged versions of a key, or examines only one version.
+    pub fn key_recovery(&self, name: &str, version: Option<u32>) -> Call<'_, wire::KeyRecovery> {
+        let request = Request::get(key_path(name, "/recovery"));
+        self.value(Ok(version.into_iter().fold(request, |all, one| all.query("version", one))))
+    }
+
+    /// Sends the signed request that `strongroom key recover` makes from a backup.
+    pub fn recover_key(&self, name: &str, body: &wire::RecoverKey) -> Call<'_, Key> {
+        self.value(self.post_request(key_path(name, "/recover"), body))
+    }
+
     /// Returns this cluster's public key for key backups. Another cluster encrypts a key backup to
     /// it, so that the key can be restored here.
     pub fn backup_recipient(&self) -> Call<'_, BackupRecipient> {

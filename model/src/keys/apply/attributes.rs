@@ -28,7 +28,7 @@ impl ApplyContext<'_> {
         }
         self.amend(&mut key, &it.life)?;
         self.put_attributes(&key, &stored)?;
-        self.save_key_with_receipt(key.as_of(self.now))
+        self.save_key_with_receipt(crate::view::key_as_of(&self.draft, key, self.now)?)
     }
 
     /// Checks attributes against the limits of the cluster's state format.
@@ -80,17 +80,21 @@ impl ApplyContext<'_> {
     ) -> Result<(), ApplyError> {
         let before = view::key_attributes(&self.draft, key.id)?.attributes;
         for name in attributes.iter().filter(|it| it.is_name() && !before.contains(it)) {
-            let mut holders =
-                view::keys_with(&self.draft, (&key.namespace, name), None, FULL_SCAN_LIMIT)?;
-            if let Some(text) = name.value.text() {
-                let native = view::key(&self.draft, &key.namespace, text)?;
-                holders.extend(native.filter(|it| !it.traits.is_kmip_object));
-            }
-            if holders.iter().any(|it| it.id != key.id && !it.is_deleted()) {
+            if self.is_name_taken(key, name)? {
                 return Err(Reject::already_exists(Noun::KEY, "with this name").into());
             }
         }
         Ok(())
+    }
+
+    pub(super) fn is_name_taken(&self, key: &Key, name: &Attribute) -> Result<bool, ApplyError> {
+        let mut holders =
+            view::keys_with(&self.draft, (&key.namespace, name), None, FULL_SCAN_LIMIT)?;
+        if let Some(text) = name.value.text() {
+            let native = view::key(&self.draft, &key.namespace, text)?;
+            holders.extend(native.filter(|it| !it.traits.is_kmip_object));
+        }
+        Ok(holders.iter().any(|it| it.id != key.id && !it.is_deleted()))
     }
 }
 

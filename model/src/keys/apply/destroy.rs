@@ -38,7 +38,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn destruction_time(&self, after: Option<Span>) -> Result<Time, ApplyError> {
         let min = crate::cluster::view::settings(&self.draft)?.min_destruction_after;
-        let after = after.unwrap_or(min);
+        let after = after.unwrap_or(crate::view::destruction_after(&self.draft)?);
         if after < min {
             let seconds = min.0 / 1000;
             return Err(Reject::Invalid(format!("`after` must be at least {seconds}s")).into());

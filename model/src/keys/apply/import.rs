@@ -83,9 +83,10 @@ impl ApplyContext<'_> {
         if stored.wrapped.is_some() {
             // The caller has a copy of the material, and may let it expire whenever a destruction
             // could be scheduled.
+            let min = crate::view::settings(&self.draft)?.min_destruction_after;
             let could_be_destroyed = self.has_format_7()?
                 && !key.deletion_protection
-                && expires_at >= Some(self.destruction_time(None)?);
+                && expires_at >= Some(self.now.plus(min));
             if !could_be_destroyed {
                 let edit = expires_at.map_or(Edit::Clear, Edit::Set);
                 expires_at = stored.material_expires_at();
@@ -155,7 +156,7 @@ impl ApplyContext<'_> {
             primary.wrapped.is_none() && primary.state.destroyed_at().is_none();
         key.lifecycle.needs_rotation = self.reached_rotation_threshold(&key, key.primary)?;
         key.lifecycle_mut().refresh_state();
-        let mut key = key.as_of(self.now);
+        let mut key = crate::view::key_as_of(&self.draft, key, self.now)?;
         // The key may have expired since its backup, but that expiry may also have been removed.
         if self.has_format_7()? {
             key.state = key.state.destroyed_no_earlier_than(self.now.plus(crate::ERASURE_HOLD));

@@ -40,7 +40,7 @@ impl ApplyContext<'_> {
         if before.next_transition_at().is_none_or(|next| next > self.now) {
             return Ok(before);
         }
-        let mut key = before.clone().as_of(self.now);
+        let mut key = crate::view::key_as_of(&self.draft, before.clone(), self.now)?;
         let has_expired = key.lifecycle.expires_at != before.lifecycle.expires_at;
         if has_expired && let Some(until) = self.held_until(&key, key.created_at)? {
             // A destruction that was scheduled for an earlier time keeps that time.

@@ -30,7 +30,7 @@ impl ApplyContext<'_> {
             if key == before {
                 return Ok(Receipt::Key(Box::new(key)));
             }
-            return self.save_key_with_receipt(key.as_of(self.now));
+            return self.save_key_with_receipt(crate::view::key_as_of(&self.draft, key, self.now)?);
         };
         check_key_state(&before, Operation::Maintain)?;
         let stored = self.load_version(&before, version)?;

@@ -55,7 +55,7 @@ impl ApplyContext<'_> {
         {
             key.lifecycle.rules.revision = self.revision;
         }
-        self.save_key_with_receipt(key.as_of(self.now))
+        self.save_key_with_receipt(crate::view::key_as_of(&self.draft, key, self.now)?)
     }
 
     pub(crate) fn amend(

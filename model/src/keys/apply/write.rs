@@ -13,7 +13,7 @@ use crate::keys::view;
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject, StateReadError};
 
-const TRANSITIONS_MAX: usize = 16;
+pub(super) const TRANSITIONS_MAX: usize = 16;
 
 impl ApplyContext<'_> {
     pub(crate) fn supports_lifecycle(&self) -> Result<bool, ApplyError> {
@@ -26,6 +26,10 @@ impl ApplyContext<'_> {
 
     pub(crate) fn has_format_7(&self) -> Result<bool, ApplyError> {
         Ok(self.cluster()?.format >= crate::FORMAT_7)
+    }
+
+    pub(crate) fn has_format_8(&self) -> Result<bool, ApplyError> {
+        Ok(self.cluster()?.format >= crate::FORMAT_8)
     }
 
     /// Adds a new version to a key and makes it primary.
@@ -130,6 +134,9 @@ impl ApplyContext<'_> {
         let before = self.load_version(key, stored.version)?;
         let stored = KeyVersion { revision: self.revision, ..stored };
         self.put_version(key.id, Some(&before), &stored);
+        if before.state.destroy_at().is_some() && stored.state.destroy_at().is_none() {
+            self.forget_blocked_use(key.id, stored.version)?;
+        }
         // Add the version's state change to the key's history, unless the whole key is being
         // destroyed. The history has a limited length, and one entry per destroyed version would
         // push out everything else.
@@ -139,7 +146,12 @@ impl ApplyContext<'_> {
         Ok(stored)
     }
 
-    fn put_version(&mut self, id: KeyId, before: Option<&KeyVersion>, stored: &KeyVersion) {
+    pub(super) fn put_version(
+        &mut self,
+        id: KeyId,
+        before: Option<&KeyVersion>,
+        stored: &KeyVersion,
+    ) {
         let queues: [(ScheduledAction, DueTimeFn<KeyVersion>); 2] = [
             (ScheduledAction::DestroyVersion, |stored| stored.state.destroy_at()),
             (ScheduledAction::Material, KeyVersion::material_expires_at),
@@ -207,6 +219,7 @@ impl ApplyContext<'_> {
         }
         if let Some(before) = before.filter(|before| before.state.kind() != key.state.kind()) {
             self.record_transition(&before, None, key.state.kind())?;
+            self.forget_blocked_use(key.id, WHOLE_KEY)?;
         }
         if key.is_rotated_by_its_owner() {
             self.update_skipped_rotation(key)?;

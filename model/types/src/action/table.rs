@@ -308,4 +308,6 @@ actions! {
     LinkKey = "link_key", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key in a signing token";
     LinkVersion = "link_version", since 7, Change, needs [ImportKey], as [], also [], secret false, report [], "link a key version in a signing token";
     RequestBackup = "request_backup", since 8, Change, needs [MakeBackup], as [], also [], secret false, report [], "request a full backup";
+    ShowKeyRecovery = "show_key_recovery", since 8, Read, needs [ImportParameters], as [], also [], secret false, report [], "list a key's lost versions";
+    RecoverKey = "recover_key", since 8, Change, needs [ImportKey], as [], also [], secret false, report [Incident], "recover a key from a backup";
 }

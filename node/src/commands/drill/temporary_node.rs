@@ -50,7 +50,8 @@ pub(super) fn with_restored_node<T>(
     outcome
 }
 
-fn create_slot(directory: &Path) -> Result<Slot, String> {
+/// Creates a token whose PIN exists only in memory.
+pub(in crate::commands) fn create_slot(directory: &Path) -> Result<Slot, String> {
     let mut pin = Zeroizing::new([0; 32]);
     crypto::random(pin.as_mut_slice()).map_err(text)?;
     let pin = hex::encode(pin.as_slice()).into();

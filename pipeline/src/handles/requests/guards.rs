@@ -44,7 +44,7 @@ impl CallerRequests {
             needs_approval: subject.needs_second_admin || request.named_approval().is_some(),
             has_approval_rules: self.local.read(|view| view::has_approval_rules(view))?,
             has_effect_guards: authorization.has_effect_guards
-                || self.local.read(|view| command.change.has_unused_safeguard(view))?,
+                || self.local.read(|view| command.change.may_need_force(view))?,
         }
         .plan();
         if plan == GuardPlan::None {
@@ -109,10 +109,19 @@ impl CallerRequests {
                     &mut |authz, _| authz.check_change_effects(&effects),
                 )?;
             }
-            // This only guards against mistakes, so a use before the commit is tolerated.
-            match effects.recent_use.filter(|_| !request.progress.is_forced) {
-                Some(last_used_at) => Err(Error::InUse { last_used_at }),
-                None => Ok(effects),
+            // These only guard against mistakes, so a use before the commit is tolerated.
+            match (effects.recent_use, effects.certificates_valid_until) {
+                _ if request.progress.is_forced => Ok(effects),
+                (Some(last_used_at), _) => Err(Error::InUse { last_used_at }),
+                (None, Some(until)) => Err(Error::WrongState(
+                    format!(
+                        "the CA's certificates may be valid until {}, and without its key it cannot \
+                         revoke them or renew its revocation list: destroy it later, or set `force`",
+                        values::Time(until.0)
+                    )
+                    .into(),
+                )),
+                (None, None) => Ok(effects),
             }
         })
     }

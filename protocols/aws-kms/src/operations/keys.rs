@@ -190,7 +190,8 @@ pub(super) async fn disable(call: &mut Call<'_>) -> HandlerResult {
 
 pub(super) async fn schedule_deletion(call: &mut Call<'_>) -> HandlerResult {
     let input: DeletionInput = call.input()?;
-    let days = number("PendingWindowInDays", input.pending_window_in_days.unwrap_or(30), 7..=30)?;
+    let days = input.pending_window_in_days.map(|days| number("PendingWindowInDays", days, 7..=30));
+    let days = days.transpose()?;
     let target = call.current_target(&input.key_id).await?;
     let problem = target.require(
         |key| !key.deletion_protection,
@@ -199,11 +200,13 @@ pub(super) async fn schedule_deletion(call: &mut Call<'_>) -> HandlerResult {
     );
     let request = ScheduleKeyDestruction {
         name: target.name.clone(),
-        after: Some(Span::from_hours(24 * u64::from(days))),
+        after: days.map(|days| Span::from_hours(24 * u64::from(days))),
         force: false,
     };
     let key = call.dispatch_unless(problem, &request).await?.value.key;
     let date = key.state.destroy_at().map(|time| timestamp(time.0));
+    let period = key.state.destroy_at().map_or(0, |at| at.0.saturating_sub(key.updated_at.0));
+    let days = period.div_ceil(Span::from_hours(24).0);
     Ok(json!({"KeyId": call.key_arn(&target)?, "KeyState": "PendingDeletion", "DeletionDate": date, "PendingWindowInDays": days}).into())
 }
 

@@ -149,7 +149,8 @@ fn a_new_ca_with_the_parents_name_does_not_sign_the_rollover() {
     };
     roll_over().unwrap();
     let name = key_name("ca-a");
-    root.send(&requests::ScheduleKeyDestruction { name: name.clone(), after: None, force: true })
+    let after = Some(Span::from_hours(24));
+    root.send(&requests::ScheduleKeyDestruction { name: name.clone(), after, force: true })
         .unwrap();
     node.advance(Span::from_hours(25));
     root.send(&requests::ReleaseKeyName { name }).unwrap();

@@ -46,7 +46,8 @@ fn a_certificate_of_a_destroyed_ca_of_the_same_name_is_no_replacement() {
     put(&root, lasting_a_year(&root)).unwrap();
     sign_one(&root).unwrap();
     let name = key_name("ca-a");
-    root.send(&requests::ScheduleKeyDestruction { name: name.clone(), after: None, force: true })
+    let after = Some(Span::from_hours(24));
+    root.send(&requests::ScheduleKeyDestruction { name: name.clone(), after, force: true })
         .unwrap();
     node.advance(Span::from_hours(25));
     root.send(&requests::ReleaseKeyName { name }).unwrap();

@@ -199,7 +199,8 @@ fn renewal_stays_urgent_after_the_revoking_parent_is_destroyed() {
         .unwrap();
     revoke(&root, &own_serial(&child)).unwrap();
     let name = key_name("ca-a");
-    root.send(&requests::ScheduleKeyDestruction { name, after: None, force: true }).unwrap();
+    let after = Some(Span::from_hours(24));
+    root.send(&requests::ScheduleKeyDestruction { name, after, force: true }).unwrap();
     node.advance(Span::from_hours(25));
     assert_eq!(show(&root, "b").state, "deactivated");
     let chain = CertificateFacts::parse_all(&Chain::parse_pem(&leaf.chain).unwrap().der);
@@ -216,7 +217,8 @@ fn destroying_the_parent_does_not_undo_a_revocation() {
     revoke(&root, &own_serial(&create_child(&root, "revoked", "a"))).unwrap();
     create_child(&root, "kept", "a");
     let name = key_name("ca-a");
-    root.send(&requests::ScheduleKeyDestruction { name, after: None, force: true }).unwrap();
+    let after = Some(Span::from_hours(24));
+    root.send(&requests::ScheduleKeyDestruction { name, after, force: true }).unwrap();
     node.advance(Span::from_hours(25));
     assert_eq!(["revoked", "kept"].map(|ca| show(&root, ca).state), ["deactivated", "enabled"]);
 }

@@ -46,10 +46,10 @@ pub(crate) struct OldEpoch {
 pub(crate) fn count_versions(
     records: &dyn Records,
     epoch: Epoch,
-    damaged: &BTreeSet<(KeyId, Version)>,
+    damaged: &BTreeSet<(Epoch, KeyId, Version)>,
 ) -> Result<VersionCounts, StateReadError> {
     let mut damaged_count = 0;
-    for (key, version) in damaged {
+    for (_, key, version) in damaged.iter().filter(|(under, ..)| *under == epoch) {
         let record = view::version(records, *key, *version)?;
         let wrapped = record.as_ref().and_then(|record| record.wrapped.as_ref());
         damaged_count += u64::from(wrapped.is_some_and(|blob| blob.epoch == epoch));
@@ -61,7 +61,7 @@ pub(crate) fn count_versions(
 pub(crate) fn old_epochs(
     records: &dyn Records,
     epochs: &[KekEpoch],
-    damaged: &BTreeSet<(KeyId, Version)>,
+    damaged: &BTreeSet<(Epoch, KeyId, Version)>,
 ) -> Result<Vec<OldEpoch>, StateReadError> {
     let mut old = Vec::new();
     let is_old = |state| matches!(state, EpochState::Draining | EpochState::Retired);

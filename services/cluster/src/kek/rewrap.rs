@@ -102,7 +102,7 @@ impl Rewrapper {
             let last = listed.last().copied();
             let mut batch = Vec::with_capacity(listed.len());
             for (id, version) in listed {
-                if damaged.contains(&(id, version)) {
+                if damaged.contains(&(from.epoch, id, version)) {
                     continue;
                 }
                 let key = view::key_by_id(view, id)?;
@@ -151,7 +151,7 @@ impl Rewrapper {
         for RewrappedKey { binding: KeyBinding { key, version, .. }, new, .. } in keys {
             match new {
                 Some(wrapped) => items.push(RewrappedVersion { key, version, wrapped }),
-                None => self.damaged.add(key, version),
+                None => self.damaged.add(from.epoch, key, version),
             }
         }
         if items.is_empty() {

@@ -248,7 +248,7 @@ fn locate_copies(
 
 fn read_state(
     view: &AuthorizationContext<'_>,
-    damaged: &BTreeSet<(KeyId, Version)>,
+    damaged: &BTreeSet<(Epoch, KeyId, Version)>,
 ) -> Result<StoredStatus, Error> {
     let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
     let epochs = view::epochs(view)?;

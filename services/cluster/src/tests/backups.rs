@@ -20,6 +20,7 @@ pub(super) fn schedule_of(node_directory: &Path) -> Option<BackupSchedule> {
     let text = fs::read_to_string(node_directory.with_extension("backup")).ok()?;
     let (recipient, folder) = text.split_once(' ')?;
     Some(BackupSchedule {
+        without_kit: true,
         interval: Duration::from_hours(1),
         destination: Destination::folder(folder.into()),
         keep: 1,

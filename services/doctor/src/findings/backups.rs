@@ -153,6 +153,15 @@ pub(super) fn blocked_material(facts: &Facts) -> Option<Finding> {
     facts.backup_before_use.then(|| serious("new_keys_blocked", &message, STATUS))
 }
 
+pub(super) fn stopped_default(facts: &Facts) -> Option<Finding> {
+    let message = format!(
+        "New keys can be used before they are backed up. The default of `backup_before_use` has \
+         stopped acting, because {}. It acts again once that is repaired, unless you turn it off.",
+        facts.backup_before_use_stopped.as_ref()?
+    );
+    Some(warning("backup_before_use_stopped", &message, STATUS))
+}
+
 pub(super) fn linked_keys(facts: &Facts) -> Option<Finding> {
     let message = format!(
         "No backup contains the private key of {}. Back up the signing tokens with their own tools. \

@@ -40,6 +40,8 @@ struct Certificate {
     /// `None` if the request was made after the backup from which the cluster was restored, or
     /// before keys had a history.
     request: Option<DestructionRequest>,
+    /// The times that the key, or some versions, were returned from a backup.
+    recoveries: Vec<Recovery>,
     nodes_clean: bool,
     nodes: Vec<NodePurge>,
     earlier_clusters: Vec<EarlierCluster>,
@@ -76,6 +78,15 @@ struct DestructionRequest {
     /// `None` if the request's audit record is no longer kept.
     approvers: Option<Vec<String>>,
     reason: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Recovery {
+    at: Time,
+    by: String,
+    versions: Vec<u32>,
+    /// When the whole key had been destroyed, if it had.
+    destroyed_at: Option<Time>,
 }
 
 #[derive(Serialize)]
@@ -168,6 +179,7 @@ impl ReportWriter {
         let scheduling = last_scheduling(service.read(|view| view::transitions(view, key))?);
         let (records, exports) =
             records::collect(service, key, scheduling.as_ref(), &purges, output)?;
+        let recoveries = service.read(|view| view::key_recoveries(view, key.id))?;
         let lifetime = KeyLifetime {
             created_at: key.created_at,
             created_index: records.creation.first().map(|entry| entry.index),
@@ -183,6 +195,14 @@ impl ReportWriter {
             read_all(service, |view, after| view::backup_chains(view, after, PAGE_SIZE))?;
         chains.extend(lifetime.unrecorded_chains(&backups, &chains));
         let backups = backups.into_iter().filter_map(|backup| lifetime.describe(backup));
+        // The cluster did not have the key between an earlier destruction and its recovery.
+        let backups = backups.filter(|backup| {
+            !backup.certain
+                || !recoveries.iter().any(|recovery| {
+                    let gap = recovery.destruction.map(|(_, from)| from.0..recovery.revision.0);
+                    gap.is_some_and(|gap| gap.contains(&backup.index))
+                })
+        });
         let nodes: Vec<_> =
             purges.iter().map(|(member, state)| NodePurge::new(member, state)).collect();
         let earlier = successions.iter().filter(|succession| succession.at >= key.created_at);
@@ -210,6 +230,7 @@ impl ReportWriter {
             unlinked_only: key.traits.is_linked(),
             links: service.read(|view| links::of_key(view, key))?,
             request: scheduling.map(|scheduling| DestructionRequest::new(&scheduling, &records)),
+            recoveries: recoveries.iter().map(Recovery::new).collect(),
             nodes_clean: nodes.iter().all(|node| node.state == NodeState::Clean),
             nodes,
             earlier_clusters: earlier
@@ -241,6 +262,7 @@ impl ReportWriter {
     ) -> Result<BTreeMap<String, String>, Error> {
         let mut ids = vec![&certificate.created_by];
         ids.extend(certificate.records.all().map(|entry| &entry.principal));
+        ids.extend(certificate.recoveries.iter().map(|recovery| &recovery.by));
         if let Some(request) = &certificate.request {
             ids.extend(request.approvers.iter().flatten().chain([&request.by]));
         }
@@ -284,6 +306,17 @@ impl DestructionRequest {
             by_expiry: scheduling.by == Principal::Cluster,
             approvers,
             reason: asked.chain(request).find_map(|entry| entry.details.get("reason").cloned()),
+        }
+    }
+}
+
+impl Recovery {
+    fn new(recovery: &model::KeyRecovery) -> Self {
+        Self {
+            at: Time(recovery.at.0),
+            by: recovery.by.to_string(),
+            versions: recovery.versions.iter().map(|version| version.0).collect(),
+            destroyed_at: recovery.destruction.map(|(at, _)| Time(at.0)),
         }
     }
 }

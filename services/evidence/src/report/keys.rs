@@ -29,7 +29,7 @@ pub(super) fn collect(
         last = service.read(|view| {
             let mut page = view::all_keys(view, last.as_ref(), PAGE_SIZE)?;
             for key in page.iter().filter(|it| it.namespace != Namespace::system()) {
-                inventory.add(view, &key.clone().as_of(now), now)?;
+                inventory.add(view, &view::key_as_of(view, key.clone(), now)?, now)?;
             }
             Ok(page.pop())
         })?;

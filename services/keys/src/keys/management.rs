@@ -12,6 +12,7 @@ pub(super) mod maintenance;
 pub(super) mod migrate;
 pub(super) mod public;
 pub(super) mod read;
+mod recover;
 pub(super) mod rotate;
 pub(crate) mod tags;
 pub(super) mod transit;

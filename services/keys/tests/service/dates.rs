@@ -26,16 +26,13 @@ fn dates_apply_at_their_millisecond_with_or_without_a_tick() {
         let start = node.now();
         root.create_with("k", dates([1_000, 2_000, 3_000].map(|it| start.plus(Span(it))))).unwrap();
         let mut ciphertext = None;
-        // An expired key is unusable at once, but only the periodic `Tick` command destroys its
-        // material.
-        let expired = if has_ticks { State::Destroyed } else { State::DestructionScheduled };
         for (elapsed, state, encrypts, decrypts) in [
             (999, State::PreActive, "wrong_state", "wrong_state"),
             (1_000, State::Enabled, "ok", "ok"),
             (1_999, State::Enabled, "ok", "ok"),
             (2_000, State::Deactivated, "wrong_state", "ok"),
             (2_999, State::Deactivated, "wrong_state", "ok"),
-            (3_000, expired, "wrong_state", "wrong_state"),
+            (3_000, State::DestructionScheduled, "wrong_state", "wrong_state"),
         ] {
             let time = start.plus(Span(elapsed));
             if has_ticks {
@@ -77,7 +74,7 @@ fn no_operation_succeeds_outside_the_dates_while_the_clock_moves() {
             });
         }
     });
-    assert_eq!(root.state("k"), State::Destroyed);
+    assert_eq!(root.state("k"), State::DestructionScheduled);
     let released = root.audit_entries().into_iter().filter(|entry| entry.outcome == "released");
     let times: Vec<_> = released.map(|entry| Time(entry.at.0)).collect();
     assert!(!times.is_empty() && times.iter().all(|at| (from..to).contains(at)), "{times:?}");

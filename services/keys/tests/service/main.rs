@@ -7,6 +7,7 @@ mod import_export;
 mod limits;
 mod lists;
 mod openid;
+mod recovery;
 mod resolved_keys;
 mod rotation;
 mod staging;

@@ -69,6 +69,8 @@ pub struct DestinationStatus {
     pub target: Option<BackupTarget>,
     /// Whether the member found the newest audit records there when it last looked.
     pub has_audit_archive: bool,
+    /// Whether the member has a schedule, and fails the backups that no recovery kit opens.
+    pub needs_kit: bool,
 }
 
 /// What a member knows about its destination. The leader prefers the earlier variants.

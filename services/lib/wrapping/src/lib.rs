@@ -6,6 +6,7 @@
 
 mod blob;
 mod generator;
+mod recovery;
 mod rewrap;
 mod unwrapper;
 
@@ -13,7 +14,8 @@ use hsm::HsmError;
 use pipeline::Error;
 
 pub use blob::{KeyBinding, kek, public_key, unwrap, wrap};
-pub use rewrap::{RewrappedKey, confirm_rewrap, rewrap};
+pub use recovery::{SavedMaterial, open_saved_key, seal_saved_key};
+pub use rewrap::{RewrappedKey, confirm_rewrap, is_damaged, rewrap};
 pub use unwrapper::Unwrapper;
 
 /// Converts a cryptographic failure that is not the caller's fault into an internal error.

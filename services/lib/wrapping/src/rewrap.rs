@@ -76,6 +76,20 @@ pub async fn confirm_rewrap(
     Ok(results.into_iter().map(|result| result.or_else(|| equal.next()) == Some(true)).collect())
 }
 
+/// Whether a key that should be wrapped under `kek` can never be unwrapped. A failure of the HSM is an
+/// error instead.
+pub async fn is_damaged(
+    slot: &Slot,
+    kek: KekId,
+    binding: &KeyBinding,
+    wrapped: &WrappedMaterial,
+) -> Result<bool, Error> {
+    match parse_under(kek, binding, wrapped) {
+        Some((_, wrapped)) => is_corrupt(slot, wrapped).await,
+        None => Ok(true),
+    }
+}
+
 async fn is_corrupt(slot: &Slot, wrapped: hsm::WrappedKey) -> Result<bool, Error> {
     match slot.unwrap(wrapped.kek, wrapped.sealed, wrapped.aad).await {
         Ok(_) => Ok(false),

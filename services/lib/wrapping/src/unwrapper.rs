@@ -15,7 +15,7 @@ use opaque_arc::OpaqueArc;
 use pipeline::Error;
 
 use crate::generator::KeyGenerator;
-use crate::{KeyBinding, blob, internal};
+use crate::{KeyBinding, SavedMaterial, blob, internal};
 
 /// Wraps and unwraps keys in this node's HSM. Clones share the same state.
 #[derive(Clone, Debug)]
@@ -99,6 +99,17 @@ impl Unwrapper {
         let public = public.map_err(internal)?;
         let public = public.as_ref().map_or(&[][..], PublicKey::raw);
         blob::wrap_with(&self.0.slot, epoch, binding, key.into_stored(), public).await
+    }
+
+    /// Wraps material from a backup exactly as it was wrapped before, whatever its kind.
+    pub async fn wrap_saved(
+        &self,
+        epoch: &KekEpoch,
+        binding: &KeyBinding,
+        material: SavedMaterial,
+    ) -> Result<WrappedMaterial, Error> {
+        self.check()?;
+        blob::wrap_with(&self.0.slot, epoch, binding, material.secret, &material.public).await
     }
 
     /// Wraps a public key that has no private key, so that it is stored like any other key.

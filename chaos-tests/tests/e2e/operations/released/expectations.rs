@@ -182,9 +182,18 @@ pub(super) async fn assert_probes(cluster: &DevCluster, expectations: &Expectati
         let key = retry.client.call::<Value>(request).await.expect("the retry succeeds").value;
         assert_eq!(key["id"], *id, "a retry must return the key that the first attempt created");
     }
+    assert_protocols(cluster, expectations, node).await;
+}
+
+/// Checks the keys that the release used through other protocols, and its CA.
+pub(super) async fn assert_protocols(
+    cluster: &DevCluster,
+    expectations: &Expectations,
+    node: usize,
+) {
     expectations.protocols.assert_hold(cluster, node).await;
     if let Some(ca) = &expectations.ca {
-        ca.assert_holds(&root).await;
+        ca.assert_holds(&TestCaller::root(cluster).at(node)).await;
     }
 }
 

@@ -228,12 +228,16 @@ async fn the_manual_gets_data_back_after_a_destruction() {
     eventually("the destruction", async || state().await == KeyState::Destroyed).await;
     await_stored(&cluster).await;
 
-    let page =
-        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating/backups.md"))
-            .unwrap();
-    let (_, section) = page.split_once("\n## Get data back").unwrap();
-    let blocks = section.split("```sh").skip(1).map(|block| block.split_once("```").unwrap().0);
-    let mut script: String = blocks.collect();
+    let page = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/operating/key-recovery.md"
+    ))
+    .unwrap();
+    let blocks = page.split("```sh").skip(1).map(|block| block.split_once("```").unwrap().0);
+    let blocks: Vec<_> = blocks.collect();
+    // The temporary cluster comes first, and must leave production as it was.
+    let is_unchanged = "\nstrongroom key show orders | grep destroyed";
+    let mut script = [&blocks[1..].concat(), is_unchanged, blocks[0]].concat();
     let free = NodeFiles::create(&cluster.folder().join("ports"), "ports", Hsm::Embedded);
     for (port, address) in (9443..).zip(&free.listen_addresses) {
         script = script.replace(&format!("127.0.0.1:{port}"), &address.to_string());
@@ -252,6 +256,8 @@ async fn the_manual_gets_data_back_after_a_destruction() {
         printed.contains("omits a later revocation: key default/orders: destroyed"),
         "{printed}"
     );
-    assert!(run_cli(&cluster, "decrypt workstation/order-2.sealed", 0).starts_with("order 17"));
-    assert_eq!(state().await, KeyState::Destroyed, "production is unchanged");
+    for file in ["order", "order-2"] {
+        let decrypted = run_cli(&cluster, &format!("decrypt workstation/{file}.sealed"), 0);
+        assert!(decrypted.starts_with("order 17"), "{decrypted}");
+    }
 }

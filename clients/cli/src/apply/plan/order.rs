@@ -162,7 +162,7 @@ fn relaxes(change: &Change) -> bool {
     match change.path.as_str() {
         "deletion_protection" | "backup_before_use" => change.new == false,
         "kmip.ecb" | "kmip.process_compromised" | "development" => change.new == true,
-        "destruction_unused_for" | "min_destruction_after" => {
+        "destruction_unused_for" | "min_destruction_after" | "destruction_after" => {
             fields::quantity(&change.new) < fields::quantity(&change.old)
         }
         // `policy_only` is turned on only for a new key, together with its activation.

@@ -748,6 +748,14 @@ class AsyncApi(AsyncRoutes):
         """Encrypt with a raw AES key, in a block cipher mode of your choice."""
         return await self._use(f"/v1/keys/{segment(name)}/raw-encrypt", body, options)
 
+    async def recover_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Return destroyed or damaged versions from a backup, with the operators' signatures."""
+        return await self._change("POST", f"/v1/keys/{segment(name)}/recover", body, options)
+
+    async def show_key_recovery(self, name: str, **options: Option) -> Any:
+        """List a key's destroyed and damaged versions, with the values that their recovery needs."""
+        return await self._read(f"/v1/keys/{segment(name)}/recovery", options)
+
     async def reencrypt(self, name: str, body: Body, **options: Option) -> Any:
         """Re-encrypt a ciphertext; the plaintext never leaves the cluster."""
         return await self._use(f"/v1/keys/{segment(name)}/reencrypt", body, options)

@@ -747,6 +747,14 @@ class Api(Routes):
         """Encrypt with a raw AES key, in a block cipher mode of your choice."""
         return self._use(f"/v1/keys/{segment(name)}/raw-encrypt", body, options)
 
+    def recover_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Return destroyed or damaged versions from a backup, with the operators' signatures."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/recover", body, options)
+
+    def show_key_recovery(self, name: str, **options: Option) -> Any:
+        """List a key's destroyed and damaged versions, with the values that their recovery needs."""
+        return self._read(f"/v1/keys/{segment(name)}/recovery", options)
+
     def reencrypt(self, name: str, body: Body, **options: Option) -> Any:
         """Re-encrypt a ciphertext; the plaintext never leaves the cluster."""
         return self._use(f"/v1/keys/{segment(name)}/reencrypt", body, options)

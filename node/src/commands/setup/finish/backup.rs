@@ -28,7 +28,8 @@ pub(super) async fn verify_and_require(
     let is_continuous = settings.get("backup.continuous") != Some(&false.into());
     let is_shared =
         is_continuous && (settings.get("backup.s3").is_some() || description.shared_backup_folder);
-    let is_required = client.settings().await?.backup_before_use;
+    let current = client.settings().await?;
+    let is_required = current.backup_before_use && !current.backup_before_use_unset;
     if !folder.secret("backup.key").exists() || folder::list(&folder.secret("kit"))?.is_empty() {
         let findings = client.findings().await?.findings;
         let has = |id: &str| findings.iter().any(|finding| finding.id == id);
@@ -52,7 +53,7 @@ pub(super) async fn verify_and_require(
     let Some(destination) = destination.filter(is_readable) else {
         let backup = download(client, folder).await?;
         drill(connection, layout, folder, backup.path())?;
-        if !is_required {
+        if !current.backup_before_use {
             print_stderr(
                 "warning: the drill read a download, so `backup_before_use` stays off. It needs continuous \
                  backup to a bucket, or to a `shared_backup_folder`",
@@ -61,11 +62,11 @@ pub(super) async fn verify_and_require(
         return Ok(());
     };
     drill(connection, layout, folder, Path::new(&destination))?;
-    if !is_required && !is_shared {
+    if !is_shared && !client.settings().await?.backup_before_use {
         print_stderr(
             "warning: `backup_before_use` stays off. It needs a bucket, or a `shared_backup_folder`",
         );
-    } else if !is_required {
+    } else if is_shared && !is_required {
         let patch =
             SettingsPatch { backup_before_use: Patch::Set(true), ..SettingsPatch::default() };
         client.update_settings(&patch).await?;

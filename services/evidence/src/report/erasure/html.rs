@@ -15,6 +15,7 @@ pub(super) const LIMITS: &[&str] = &[
      any snapshot or copy of it, may still hold the wrapped key.",
     "The cluster does not learn when a backup is copied or deleted. A backup contains the KEK, so \
      rotating the KEK does not remove the key from it.",
+    "The operators can return the key to the cluster for as long as a backup holds it.",
     "An entry of the kind \"increments\" is a folder with the changes since a full backup. It is \
      listed if the key may have existed while that folder was written.",
     "Backups from before state format 6 are known only if a node found them in its backup folder. \
@@ -48,6 +49,16 @@ pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
     } else {
         erasure_summary(certificate)
     };
+    for recovery in &certificate.recoveries {
+        let loss = recovery.destroyed_at.map_or_else(
+            || "Versions of the key had been lost before".to_owned(),
+            |at| format!("The key had been destroyed before, at {at}"),
+        );
+        sentences.push(format!(
+            "{loss}, and the operators returned it from a backup at {}.",
+            recovery.at
+        ));
+    }
     if !certificate.key.namesakes.is_empty() {
         sentences.push(format!(
             "Earlier keys of this name need their own certificates: {}.",
@@ -271,6 +282,7 @@ mod tests {
             unlinked_only: true,
             links: vec![links::example()],
             request: None,
+            recoveries: Vec::new(),
             nodes_clean: true,
             nodes: Vec::new(),
             earlier_clusters: Vec::new(),

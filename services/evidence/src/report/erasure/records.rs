@@ -70,7 +70,7 @@ pub(super) fn collect(
         }
         if scheduling.is_some_and(|scheduling| is_request(&entry, scheduling)) {
             records.request = vec![entry];
-        } else if matches!(&*entry.action, "expire_key" | "destroy_key") {
+        } else if matches!(&*entry.action, "expire_key" | "destroy_key" | "recover_key") {
             records.destruction.push(entry);
         }
     })?;

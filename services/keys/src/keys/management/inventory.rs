@@ -92,7 +92,9 @@ fn load_entry(
     filter: &InventoryFilter,
     now: Time,
 ) -> Result<Option<InventoryEntry>, Error> {
-    let key = view::key(records, namespace, name)?.map(|key| key.as_of(now));
+    let key = view::key(records, namespace, name)?
+        .map(|key| view::key_as_of(records, key, now))
+        .transpose()?;
     let Some(key) = key.filter(|key| filter.keys.matches(key)) else { return Ok(None) };
     let is_exposed = view::key_follow_up(records, &key)?.is_exposed;
     let primary =

@@ -84,7 +84,7 @@ fn scan_by_name(
                 return Ok(Some((matching, after)));
             }
             after = Some(key.name.to_string());
-            let key = key.as_of(authz.now());
+            let key = view::key_as_of(authz, key, authz.now())?;
             if filter.matches(&key) {
                 matching.push(KeyDetails::load(authz, key)?);
             }
@@ -108,7 +108,9 @@ fn load_page(
 ) -> Result<KeyPage, Error> {
     let mut matching = Vec::new();
     for (_, name, _) in positions.iter().take(size) {
-        let key = view::key(records, namespace, name)?.map(|key| key.as_of(now));
+        let key = view::key(records, namespace, name)?
+            .map(|key| view::key_as_of(records, key, now))
+            .transpose()?;
         if let Some(key) = key.filter(|key| filter.matches(key)) {
             matching.push(KeyDetails::load(records, key)?);
         }

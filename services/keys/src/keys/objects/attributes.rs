@@ -212,7 +212,8 @@ impl KeyService {
             }
             let mut objects = Vec::new();
             for key in keys {
-                let object = KeyObject::load_for_caller(authz, key.as_of(authz.now()))?;
+                let object =
+                    KeyObject::load_for_caller(authz, view::key_as_of(authz, key, authz.now())?)?;
                 if attributes.iter().all(|it| object.has(it))
                     && object.is_listed(authz, !attributes.is_empty())?
                 {

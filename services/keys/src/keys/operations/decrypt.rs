@@ -100,7 +100,8 @@ impl DecryptItem {
             Some(key) => Some(Arc::clone(key)),
             None => view::key_by_id(finder.authz, KeyId(header.key))?
                 .filter(|key| key.namespace == request.namespace && decrypts(key))
-                .map(|key| apply_dates(finder.authz, Arc::new(key))),
+                .map(|key| apply_dates(finder.authz, Arc::new(key)))
+                .transpose()?,
         };
         let version = Version(header.version);
         let key = key
