@@ -55,9 +55,10 @@ pub async fn await_backup(cluster: &DevCluster) {
     }
 }
 
-/// Turns on `backup_before_use`, which needs a recovery kit and a backup.
-pub async fn require_backup_before_use(cluster: &DevCluster) {
-    let output = cluster.run_cli(&["cluster", "settings", "--backup-before-use", "true"]).await;
+/// Sets `backup_before_use`. Turning it on needs a recovery kit and a backup.
+pub async fn set_backup_before_use(cluster: &DevCluster, is_on: bool) {
+    let option = format!("--backup-before-use={is_on}");
+    let output = cluster.run_cli(&["cluster", "settings", &option]).await;
     assert!(output.status.success(), "{}", output_text(&output));
 }
 

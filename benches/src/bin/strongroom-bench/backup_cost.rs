@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use benches::backup::{
-    await_backup, create_kit, increment_sizes, require_backup_before_use, start_backup,
+    await_backup, create_kit, increment_sizes, set_backup_before_use, start_backup,
 };
 use benches::cluster::{env_or, target};
 use benches::load::{LoadTarget, Pacing, Request, Workload};
@@ -46,9 +46,7 @@ pub(crate) async fn main() -> ExitCode {
         create_kit(&cluster).await;
         if side != NO_BACKUP {
             start_backup(&mut cluster, &bucket, &side.to_string()).await;
-        }
-        if side == BEFORE_USE {
-            require_backup_before_use(&cluster).await;
+            set_backup_before_use(&cluster, side == BEFORE_USE).await;
         }
         targets.push(target(&cluster).only(cluster.leader().await));
         clusters.push(cluster);
@@ -94,7 +92,7 @@ async fn start_previous(program: PathBuf, options: &ClusterOptions, bucket: &Buc
         cluster.reconfigure(node, |config| config + &sections).await;
     }
     await_backup(&cluster).await;
-    require_backup_before_use(&cluster).await;
+    set_backup_before_use(&cluster, true).await;
     cluster
 }
 

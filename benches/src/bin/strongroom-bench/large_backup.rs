@@ -1,5 +1,5 @@
-//! Compares the increments of a node with few keys and of one with many. Then measures a drill, a
-//! restore and the resumption of credentials with the larger state.
+//! Compares the increments of a node with few keys and of one with many. Then measures the recovery
+//! of one key, a drill, a restore and the resumption of credentials with the larger state.
 //!
 //! All keys look as if they were just created, which is the worst case for a restore. Configure it
 //! with `SMALL_KEYS`, `LARGE_KEYS`, `LARGE_TOKENS` and `BENCH_ROUNDS`. With a million keys or more,
@@ -7,11 +7,11 @@
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use benches::backup::{
-    await_backup, create_kit, increment_sizes, require_backup_before_use, start_backup,
+    await_backup, create_kit, increment_sizes, set_backup_before_use, start_backup,
 };
 use benches::cluster::{env_or, target};
 use benches::generated_keys::{add_keys, name};
@@ -20,8 +20,10 @@ use benches::memory::{process_resident_mib, run_for_peak_mib};
 use benches::report::{Spread, ThresholdResult, report_step, report_thresholds};
 use chaos_tests::bucket::Bucket;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::joining_node::output_text;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use wire::KeyState;
 
 const KEYS_FULL: usize = 1_000_000;
 
@@ -41,11 +43,14 @@ pub(crate) async fn main() -> ExitCode {
     let mut large = Subject::start(&bucket, "large", env_or("LARGE_KEYS", 100)).await;
     let mut thresholds = compare_increments(&bucket, [&small, &large]).await.to_vec();
     drop(small);
+    let recovery_mib = large.recover_key(&bucket).await;
     let peaks_mib = large.drill_and_restore(&bucket).await;
     thresholds.push((
         "a drill and a restore need less than 354 MiB",
         peaks_mib.iter().all(|mib| *mib < 354),
     ));
+    thresholds
+        .push(("recovering a key needs no more memory than a drill", recovery_mib <= peaks_mib[0]));
     report_thresholds(&thresholds, large.keys >= KEYS_FULL)
 }
 
@@ -107,9 +112,37 @@ impl Subject {
             started,
             server_peak_mib(&cluster),
         );
-        require_backup_before_use(&cluster).await;
+        set_backup_before_use(&cluster, true).await;
         await_backup(&cluster).await;
         Self { cluster, label, keys, shares }
+    }
+
+    /// Destroys a key, and returns the peak memory of `key recover`.
+    async fn recover_key(&self, bucket: &Bucket) -> u64 {
+        let cluster = &self.cluster;
+        let key = name(self.keys - 1);
+        for line in
+            ["cluster settings --min-destruction-after 1s", &format!("key destroy {key} --yes")]
+        {
+            let output = cluster.run_cli(&line.split(' ').collect::<Vec<_>>()).await;
+            assert!(output.status.success(), "{}", output_text(&output));
+        }
+        while cluster.client().key(&key).await.expect("the key exists").state != KeyState::Destroyed
+        {
+            sleep(Duration::from_millis(100)).await;
+        }
+        let mut recover = cluster
+            .cli_command(&["key", "recover", &key, "--from", &Bucket::url(self.label)])
+            .into_std();
+        bucket.grant_read_access(&mut recover);
+        recover
+            .arg("--identity")
+            .arg(&bucket.identity)
+            .arg("--operator-key")
+            .arg(&cluster.operator_key);
+        recover.arg("--kit-share").args(&self.shares).stdout(Stdio::null());
+        let started = Instant::now();
+        report_step("key recover", started, run_for_peak_mib(&mut recover).await)
     }
 
     /// Returns the peak memory of the drill and of the restore.

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::backup::{await_backup, create_kit, increment_sizes, require_backup_before_use};
+use benches::backup::{await_backup, create_kit, increment_sizes, set_backup_before_use};
 use benches::cluster::{env_or, target};
 use benches::generated_keys::{KeyAge, name, stop_and_add_keys};
 use benches::memory::process_resident_mib;
@@ -54,7 +54,7 @@ pub(crate) async fn main() -> ExitCode {
     measure(&cluster, "full backup", await_backup(&cluster)).await;
 
     // With this setting, a rotation returns when its increment is stored.
-    require_backup_before_use(&cluster).await;
+    set_backup_before_use(&cluster, true).await;
     await_backup(&cluster).await;
     let earlier = increment_sizes(&bucket, BACKUP_PREFIX).await.len();
     Box::pin(measure(&cluster, "increment", rotate_key(&cluster))).await;
