@@ -64,6 +64,7 @@ With any HTTPS client:
 
     curl --cacert $here/ca.pem -H "Authorization: Bearer \$(cat $here/token)" https://localhost:8443/v1/keys
 
+This cluster has no backup: \`$compose down --volumes\` destroys its keys.
 Keep $here/operator.pem in a safe place. You need it to approve new members and to run \`restore\` or \`recover\`.
 
 END

@@ -359,6 +359,21 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomCaExpires",alertstate="firing",job="late",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomApprovalsWaiting",alertstate="firing",job="late",severity="warning"}', value: 1}
 
+  - name: a key in use expires, and a destruction is cancelled after calls have failed
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_keys_expiring{job="kms",instance="n1"}', values: "1+0x20"}
+      - {series: 'strongroom_keys_with_blocked_use{job="kms",instance="n1"}', values: "0 1 1 0+0x17"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomKeyUseBlocked",alertstate="firing",job="kms",severity="critical"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomKeyExpires",alertstate="firing",job="kms",severity="warning"}', value: 1}
+
   - name: a signing token reconnects, and later fails for good
     interval: 1m
     input_series:

@@ -281,6 +281,23 @@ groups:
           description: "`strongroom doctor` shows the command that creates a kit. Make a backup afterwards."
           manual: docs/operating/recovery.md#recovery-kits
 
+      - alert: StrongroomKeyExpires
+        expr: max by (namespace, job) (strongroom_keys_expiring) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} keys in use expire within 30 days."
+          description: "`strongroom doctor` names them, and shows the commands that remove their expiry."
+          manual: docs/using/lifecycle.md#destruction
+
+      - alert: StrongroomKeyUseBlocked
+        expr: max by (namespace, job) (strongroom_keys_with_blocked_use) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Calls have failed on {{ $value }} keys that wait for their destruction."
+          description: "`strongroom doctor` names them, and shows the commands that cancel the destruction."
+          manual: docs/using/lifecycle.md#destruction
+
       - alert: StrongroomCredentialsExpire
         expr: max by (namespace, job) (strongroom_credentials_expiring) > 0
         for: 1h
