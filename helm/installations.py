@@ -357,7 +357,7 @@ INSTALLATIONS: dict[str, Installation] = {
             }
         }
     ),
-    "backups to a bucket": Installation({"backup": SCHEDULE | {"s3": BUCKET, "continuous": False}}),
+    "backups to a bucket": Installation({"backup": SCHEDULE | {"s3": BUCKET, "continuous": False, "withoutKit": True}}),
     "backups to a private S3 server, with a role": Installation(
         {
             "backup": {

@@ -256,7 +256,8 @@ storage: {}
 #   `serverSideEncryption` and `kmsKeyId`. Neither that key nor a volume's key may come from this cluster.
 # - `volume`, a volume source that every pod can write to, such as `nfs` or `persistentVolumeClaim`, with `keep`.
 # Changes between full backups are stored within seconds, unless you set `continuous: false`. The audit log is also
-# archived and never deleted, unless you set `audit: false`.
+# archived and never deleted, unless you set `audit: false`. A backup that no recovery kit opens is reported as
+# failed, unless you set `withoutKit: true`.
 # To copy a volume to S3-compatible storage, set `copy.destination` (bucket/folder) and `copy.secretName`,
 # and optionally `copy.schedule`, `copy.image` and `copy.resources`.
 backup: {}

@@ -190,7 +190,7 @@ pin_file = "/etc/strongroom/outbound/signing-{{ $name }}.pin"
 folder = "/var/backups/strongroom"
 {{- end }}
 {{- range $key, $value := omit . "volume" "copy" "s3" }}
-{{ $key }} = {{ toJson $value }}
+{{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- with .s3 }}
 
