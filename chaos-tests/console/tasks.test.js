@@ -197,7 +197,8 @@ test("one person requests a destruction, another approves, and the first execute
   const [ann, bob] = await Promise.all(["ann", "bob"].map((name) => api(`POST ${scope}/tokens`, { name, roles: ["officer"] })));
   await api(`PUT ${scope}/approval-rules/destroy`, { operations: ["schedule_key_destruction"], approvals: 1 });
   const requester = await signIn(await newPage(browser, t), ann.token, `${consoleUrl}keys/guarded/ledger`);
-  await confirm(requester, "Schedule destruction", { "Type the key's name": "ledger", Reason: "the contract ended" });
+  const fields = { "Type the key's name": "ledger", "Waiting period": "30d", Reason: "the contract ended" };
+  await confirm(requester, "Schedule destruction", fields);
   await see(requester, "Nothing has changed yet");
   assert.equal(await requester.getByRole("button", { name: "Approve" }).count(), 0);
 

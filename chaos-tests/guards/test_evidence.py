@@ -104,7 +104,7 @@ def test_approvers_see_acme_accounts_and_signers_of_intermediates_as_recent_user
     account.finalized_order()
     world.actor.native.send("create_ca", {"name": "b", "subject": "CN=b", "parent": profile(key)["{ca}"]}).checked()
     world.add_rule("schedule_key_destruction")
-    held = world.pending(world.actor.native.send("schedule_key_destruction", {"{name}": key.name}))
+    held = world.pending(world.actor.native.send("schedule_key_destruction", {"{name}": key.name, "force": True}))
     users = world.setup("show_approval", {"{id}": held["id"]})["key_use"][0]["recent"]["users"]
     assert {user["principal"]: user["uses"] for user in users} == {account.principal: 1, world.actor.principal: 1}
 

@@ -69,7 +69,9 @@ GUARDS = {
     "frozen": lambda walk, *_: walk.frozen(),
     "uses_per_second": quota,
     "disabled": on_key([("disable_key", {})], [ENABLE]),
-    "destruction_scheduled": on_key([("schedule_key_destruction", {})], [("cancel_key_destruction", {}), ENABLE]),
+    "destruction_scheduled": on_key(
+        [("schedule_key_destruction", {"force": True})], [("cancel_key_destruction", {}), ENABLE]
+    ),
 }
 # These stop only the uses that protect new data.
 PROTECTION_GUARDS = {

@@ -182,7 +182,8 @@ pub(crate) async fn submit(context: &Context) -> Result<Output> {
     let body = if action.right == Right::CompromiseKey {
         Some(json!({"reason": context.parameter("reason")}))
     } else if action.right == Right::ScheduleKeyDestruction {
-        Some(json!({"after": form::duration(context, "after", "waiting period")?}))
+        let after = form::duration(context, "after", "waiting period")?;
+        Some(after.map_or_else(|| json!({}), |after| json!({"after": after})))
     } else {
         None
     };

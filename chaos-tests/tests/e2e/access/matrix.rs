@@ -166,10 +166,13 @@ impl Row<'_> {
             let mut rejections = BTreeSet::new();
             for (case, response) in cases.iter().zip(responses) {
                 let expected = self.expected(case, kind);
-                let code = response.as_ref().map_or("ok", TestResponse::code);
+                let code = match response {
+                    Some(ref it) if it.detail().contains("needs the signatures") => "unsigned",
+                    _ => response.as_ref().map_or("ok", TestResponse::code),
+                };
                 tally.responses += 1;
-                if code != expected || !response.as_ref().is_none_or(|it| self.explains_denial(it))
-                {
+                let is_explained = |it| code == "unsigned" || self.explains_denial(it);
+                if code != expected || !response.as_ref().is_none_or(is_explained) {
                     let id = self.operation.id;
                     let detail = response.as_ref().map(TestResponse::detail);
                     let call = &case.call;

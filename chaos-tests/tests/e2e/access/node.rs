@@ -207,15 +207,16 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let run_remote =
         async |line: &str| stdout_text(&strongroom(folder.path(), line, &variables).await);
     let recipient = stdout_text(&run_local("backup keygen --out identity").await);
-    run_remote(&format!("backup --recipient {recipient} --out backup")).await;
+    run_remote(&format!("backup --recipient {recipient} --out backup --without-kit")).await;
     red.disable_key("old").await.expect("disabled after the backup");
     run_remote("backup tombstones --operator-key a.pem --operator-key b.pem --out tombstones")
         .await;
     drop(server);
     fs::remove_dir_all(&node_files.data_dir).expect("only the slot is left");
 
-    let verified =
-        stdout_json(&run_local("backup verify backup --identity identity -o json").await);
+    let verified = stdout_json(
+        &run_local("backup verify backup --identity identity --without-kit -o json").await,
+    );
     let restore =
         format!("restore {both} --from backup --identity identity --tombstones tombstones");
     let restored = stdout_json(&run_local(&restore).await);

@@ -119,7 +119,7 @@ async fn finish_can_be_repeated_after_a_failure_at_each_step() {
 }
 
 #[tokio::test]
-async fn a_drill_of_an_unshared_folder_leaves_backup_before_use_off() {
+async fn a_drill_of_an_unshared_folder_leaves_backup_before_use_unset() {
     let mut desk = Workstation::new();
     desk.describe("operators = { threshold = 1, names = ['alice'] }\n", &["voter"]);
     assert!(desk.succeed(GENERATE).await.contains("survives no failure"));
@@ -240,8 +240,10 @@ impl Workstation {
         serde_json::from_str(&output).expect("JSON")
     }
 
+    /// Whether `backup_before_use` was turned on. Unset, it also acts as on with a single voter.
     async fn requires_backup(&mut self, token: &str) -> bool {
-        self.query(token, "cluster settings").await["backup_before_use"] == true
+        let settings = self.query(token, "cluster settings").await;
+        settings["backup_before_use"] == true && settings["backup_before_use_unset"] != true
     }
 }
 
