@@ -221,7 +221,11 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     .await?;
     let index = index.unwrap_or_default();
     notice(format!("{node} made a backup of everything up to index {index}"));
-    if lacks_kit { Err(CliError::local(WITHOUT_KIT)) } else { Ok(()) }
+    if lacks_kit {
+        Err(CliError::local(format!("the file is written, but {WITHOUT_KIT}")))
+    } else {
+        Ok(())
+    }
 }
 
 /// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.

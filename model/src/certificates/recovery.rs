@@ -1,6 +1,6 @@
 //! Keeps the revocations of a destroyed CA, and returns the CA when its key is recovered.
 
-use model_types::{KeyId, Serial, Version, ca_key_name};
+use model_types::{KeyId, KeyName, Namespace, Purpose, Serial, Time, Version, ca_key_name};
 use serde::{Deserialize, Serialize};
 
 use super::state::{CertificateAuthority, CertificateProfile, IssuingKey, Revocation};
@@ -15,7 +15,7 @@ use crate::machine::{ApplyContext, ApplyError, Records, Reject, StateReadError};
 pub struct SavedCa {
     pub ca: CertificateAuthority,
     /// Each with the creation time of its version, because version numbers repeat after a restore.
-    pub issuing_keys: Vec<(IssuingKey, model_types::Time)>,
+    pub issuing_keys: Vec<(IssuingKey, Time)>,
     pub profiles: Vec<CertificateProfile>,
     pub revocations: Vec<Revocation>,
 }
@@ -102,6 +102,35 @@ impl ApplyContext<'_> {
             self.save_profile(CertificateProfile { key: key.id, requesters, ..profile.clone() });
         }
         self.save_ca(CertificateAuthority { namespace: key.namespace.clone(), ..saved.ca.clone() });
+        Ok(())
+    }
+
+    /// Fails if the parent of a CA was destroyed after `saved_at` without leaving its revocations,
+    /// because only a backup can then tell whether it has revoked the CA's certificate.
+    pub(crate) fn check_parent_revocations(
+        &self,
+        ca: KeyId,
+        chain: &[u8],
+        saved_at: Time,
+    ) -> Result<(), ApplyError> {
+        for serial in chain.windows(size_of::<Serial>()).filter_map(Serial::from_bytes) {
+            let prefix = record_key(tables::KEY_NAME, &[serial.key_prefix()]);
+            for (namespace, name) in
+                range::<(Namespace, KeyName)>(&self.draft, &prefix, None, usize::MAX)?
+            {
+                if let Some(parent) = crate::view::key(&self.draft, &namespace, &name)?
+                    && parent.id != ca
+                    && parent.purpose == Purpose::CertificateAuthority
+                    && parent.state.destroyed_at().is_some_and(|at| at >= saved_at)
+                    && !has_kept_revocations(&self.draft, parent.id)?
+                {
+                    let message = format!(
+                        "the CA of the destroyed key {name} may have revoked this one: recover that key first"
+                    );
+                    return Err(Reject::WrongState(message).into());
+                }
+            }
+        }
         Ok(())
     }
 

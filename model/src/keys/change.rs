@@ -119,7 +119,11 @@ impl KeyChange {
             Self::CreateTaggedKey(it) => return (&it.key.namespace, &it.key.name, None),
             Self::LinkKey(new) => return (&new.key.namespace, &new.key.name, None),
             Self::LinkVersion(new) => (&new.rotation.target, None),
-            Self::RecoverKey(recovery) => (&recovery.target, None),
+            Self::RecoverKey(recovery) => match &recovery.saved.versions[..] {
+                [only] => (&recovery.target, Some(only.id.version)),
+                // The record's details list the versions, which need not include the primary one.
+                _ => (&recovery.target, Some(Version(0))),
+            },
             Self::ReleaseName(it) => (&it.target, None),
             Self::RestoreName(it) => (&it.target, None),
             Self::DeleteKey(it) => (&it.target, None),

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{ClusterId, KeyId, NodeId, Revision, Time, Version};
+use model_types::{ClusterId, KeyId, NodeId, Revision, State, Time, Version};
 use serde::{Deserialize, Serialize};
 
-use super::{Key, KeyChangeTarget, KeyState, KeyVersion, Phase, WrappedMaterial};
+use super::{Key, KeyChangeTarget, KeyState, KeyVersion, Phase, Transition, WrappedMaterial};
 use crate::machine::details::{Details, list, text};
 use crate::machine::records::range;
 use crate::machine::tables::{self, record_key};
@@ -89,6 +89,14 @@ impl KeyVersion {
     /// Whether the version had material, which was destroyed or deleted.
     pub fn has_lost_material(&self) -> bool {
         self.wrapped.is_none() && (self.state.destroyed_at().is_some() || self.imported.is_some())
+    }
+
+    /// When the version was destroyed, or else when its material was last deleted.
+    pub fn erased_at(&self, history: &[Transition]) -> Option<Time> {
+        let deletion = history.iter().rfind(|transition| {
+            (transition.version, transition.state) == (Some(self.version), State::PendingImport)
+        });
+        self.state.destroyed_at().or(deletion.map(|deletion| deletion.at))
     }
 }
 

@@ -28,6 +28,14 @@ pub struct TransitProperties {
     pub mac_key_bytes: Option<u16>,
 }
 
+impl TransitProperties {
+    /// Undoes the trimming of a version, so that Vault's API can allow its use again.
+    pub(crate) fn make_available(&mut self, version: Version) {
+        self.min_available =
+            self.min_available.min(Some(version)).filter(|min| *min > Version::FIRST);
+    }
+}
+
 /// The progress of a key's migration from Vault.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Migration {

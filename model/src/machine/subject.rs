@@ -135,8 +135,8 @@ impl Change {
 
 fn key(change: &KeyChange) -> String {
     match change.affected_key() {
-        (_, name, Some(version)) => format!("{name} v{version}"),
-        (_, name, None) => name.to_string(),
+        (_, name, Some(version)) if version.0 > 0 => format!("{name} v{version}"),
+        (_, name, _) => name.to_string(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use model_types::{ClusterId, Epoch, Namespace, Span, State, Version};
 
+use super::access_changes::name;
 use super::backup_before_use::{protect, shared};
 use super::certificates;
 use super::changes::*;
@@ -294,4 +295,60 @@ fn a_ca_returns_with_every_revocation_and_without_requesters() {
         .unwrap();
     recover(&mut from_list, &backup, "ca-a");
     assert_eq!(revoked(&from_list), 3, "the list has the revocations of a destroyed CA");
+}
+
+#[test]
+fn an_intermediate_waits_for_a_parent_whose_revocations_were_not_kept() {
+    let (mut replica, _) = certificates::history();
+    replica.expect_ok(SwitchFormat { to: FORMAT_7 });
+    let serial = certificates::revocation(9).serial;
+    let chain = CaChain { der: serial.as_bytes().into(), not_after: serial.expires_at() };
+    replica.expect_ok(CreateCa {
+        ca: CaName { namespace: Namespace::default(), name: name("b") },
+        subject: "CN=B".into(),
+        issuer: CaIssuer::Parent(name("a")),
+        key: CreateKey {
+            algorithm: model_types::Algorithm::EcdsaP256,
+            purpose: model_types::Purpose::CertificateAuthority,
+            ..new_key("ca-b")
+        },
+        credential: CaCredential::Certified { chain, signer: None },
+    });
+    let backup = replica.clone();
+    for key in ["ca-b", "ca-a"] {
+        destroy(&mut replica, key);
+    }
+    replica.expect_ok(SwitchFormat { to: FORMAT_8 });
+    let command = replica.command(recovery(&replica, &backup, "ca-b", None));
+    let rejection = replica.run(&command).unwrap_err().to_string();
+    assert!(rejection.contains("ca-a may have revoked this one"), "{rejection}");
+    for key in ["ca-a", "ca-b"] {
+        recover(&mut replica, &backup, key);
+    }
+}
+
+#[test]
+fn a_trimmed_version_is_available_again_after_a_cancellation_or_a_recovery() {
+    let mut replica = with_versions();
+    let backup = replica.clone();
+    let (new, versions, patch, life) = Default::default();
+    let transit = TransitProperties { min_available: Some(V3), ..TransitProperties::default() };
+    let destroy_before = Some(V3);
+    replica.expect_ok(PutTransitKey {
+        target: target("a"),
+        new,
+        transit,
+        versions,
+        destroy_before,
+        patch,
+        life,
+    });
+    let available = |replica: &Replica| replica.key("a").lifecycle.transit.min_available;
+    assert_eq!(available(&replica), Some(V3));
+    replica.expect_ok(CancelVersionDestruction { target: target("a"), version: V2 });
+    assert_eq!(available(&replica), Some(V2));
+    wait(&mut replica, Span::from_hours(30 * 24));
+    wait(&mut replica, MINUTE);
+    recover(&mut replica, &backup, "a");
+    assert_eq!(available(&replica), None);
 }

@@ -40,7 +40,10 @@ fn key_lifecycle_from_creation_to_destruction() {
             cancel_destruction("k"),
             "the state does not allow that: there is no destruction to cancel: the key is enabled",
         ),
-        (schedule_destruction("k", Some(HOUR)), "`after` must be at least 86400s"),
+        (
+            schedule_destruction("k", Some(HOUR)),
+            "`after` must be at least 86400s (`min_destruction_after`)",
+        ),
         (schedule_destruction("k", NONE), "destroyed in 24h"),
         (cancel_destruction("k"), "disabled, v2"),
         (enable("k"), "enabled, v2"),
@@ -115,7 +118,7 @@ fn versions_have_independent_lifecycles() {
             cancel_destruction(1),
             "the state does not allow that: there is no destruction to cancel: version 1 is enabled",
         ),
-        (schedule_destruction(1, Some(HOUR)), "`after` must be at least 86400s"),
+        (schedule_destruction(1, Some(HOUR)), "`after` must be at least 86400s (`min_destruction_after`)"),
         (schedule_destruction(1, None), "v1 destroyed in 24h"),
         (schedule_destruction(1, None), SCHEDULED),
         (enable(1), SCHEDULED),
@@ -133,15 +136,15 @@ fn versions_have_independent_lifecycles() {
         "the key's revision must change"
     );
     replica.assert_results([
-        (enable(1), "the state does not allow that: version 1 is destroyed, which is final"),
-        (disable(1), "the state does not allow that: version 1 is destroyed, which is final"),
+        (enable(1), "the state does not allow that: version 1 is destroyed: only `key recover` can return it, from a backup"),
+        (disable(1), "the state does not allow that: version 1 is destroyed: only `key recover` can return it, from a backup"),
         (
             schedule_destruction(1, None),
-            "the state does not allow that: version 1 is destroyed, which is final",
+            "the state does not allow that: version 1 is destroyed: only `key recover` can return it, from a backup",
         ),
         (
             cancel_destruction(1),
-            "the state does not allow that: version 1 is destroyed, which is final",
+            "the state does not allow that: version 1 is destroyed: only `key recover` can return it, from a backup",
         ),
         (disable(2), "v2 disabled"),
         (rotate("k", 2), "enabled, v3"),

@@ -91,7 +91,7 @@ impl State {
             Self::DestructionScheduled => {
                 return format!("the destruction of {subject} is scheduled: cancel it first");
             }
-            Self::Destroyed => "is destroyed, which is final",
+            Self::Destroyed => "is destroyed: only `key recover` can return it, from a backup",
         };
         format!("{subject} {reason}")
     }

@@ -159,7 +159,7 @@ impl Search<'_> {
             Extraction::Unusable(cause) => {
                 print_stderr(format_args!("skipping {state}: {cause}"));
                 self.note_cause(format!("{state}: {cause}"));
-                Ok((None, earlier_time(backup)?))
+                Ok((None, earlier_time(backup)?.max(self.extractor.before_erasure(backup)?)))
             }
         }
     }

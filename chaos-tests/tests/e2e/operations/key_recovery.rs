@@ -13,6 +13,7 @@ use super::released::certificates::assert_revoked;
 use super::restore::side_effects::new_recipient;
 use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::callers::TestCaller;
+use crate::e2e::support::metric;
 
 /// The arguments that name the backup and the kit.
 fn source(cluster: &DevCluster, from: &str) -> String {
@@ -85,7 +86,11 @@ async fn an_application_decrypts_its_old_data_after_two_commands() {
         destroy(&cluster, "orders").await;
         run_cli(&cluster, "key erasure orders --purge --out first", 0);
         rotate_kek(&cluster).await;
-        recover(&cluster, "orders", "backup", 0);
+        let shown = recover(&cluster, "orders", "backup", 0);
+        assert!(
+            shown.lines().any(|line| line.starts_with("destroyed at") && line.ends_with('-')),
+            "{shown}"
+        );
         assert!(call("encrypt", json!({"plaintext": "aGk="})).await.is_err());
         run_cli(&cluster, "key enable orders", 0);
         is_done.store(true, Ordering::Relaxed);
@@ -150,6 +155,24 @@ async fn a_recovery_needs_signatures_and_passes_the_guards() {
     run_cli(&cluster, &line("k"), 0);
     destroy(&cluster, "k").await;
     assert!(run_cli(&cluster, &line("k"), 1).contains("used already"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn material_that_was_deleted_before_the_destruction_is_found() {
+    let mut cluster = start(1).await;
+    back_up_to_folder(&mut cluster).await;
+    fs::write(cluster.folder().join("material"), [0xa7; 32]).unwrap();
+    let import = "key import k material --algorithm aes-256-gcm --material-expires-at 4s";
+    run_all(&cluster, &["cluster settings --min-destruction-after 1s", import]);
+    let client = cluster.client();
+    let is_deleted = async || client.key("k").await.unwrap().state == KeyState::PendingImport;
+    eventually("the material expires", is_deleted).await;
+    // A later increment must hold the deletion before the key is destroyed.
+    assert!(create_key(&cluster, "later").await);
+    destroy(&cluster, "k").await;
+    assert!(recover(&cluster, "k", "backup", 0).contains("erased already"));
+    run_cli(&cluster, "key enable k", 0);
+    TestCaller::root(&cluster).encrypt("default", "k").await.ok();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -229,4 +252,21 @@ async fn a_backup_without_a_kit_fails_and_the_default_follows_the_kit() {
     await_finding(&cluster, "backup_before_use_stopped", true).await;
     run_cli(&cluster, "key create k", 0);
     TestCaller::root(&cluster).encrypt("default", "k").await.ok();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_used_key_that_expires_within_30_days_is_reported() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let root = TestCaller::root(&cluster);
+    for (name, expiry) in [("idle", "29d"), ("later", "31d"), ("soon", "29d")] {
+        run_cli(&cluster, &format!("key create {name} --expires-at {expiry}"), 0);
+    }
+    for name in ["later", "soon"] {
+        root.encrypt("default", name).await.ok();
+    }
+    await_finding(&cluster, "The key soon in default is in use, and expires", true).await;
+    let count = async || metric(&cluster, 0, "strongroom_keys_expiring").await;
+    eventually("the metric", async || count().await == Some(1)).await;
+    run_cli(&cluster, "key update soon --expires-at none", 0);
+    await_finding(&cluster, "expiring_key", false).await;
 }

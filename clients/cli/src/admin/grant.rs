@@ -30,8 +30,8 @@ pub enum Command {
     /// Write the signed files that let nodes bootstrap a cluster automatically. Run it again with
     /// the same folder to add a signature
     Grant(Grant),
-    /// Review and sign a file from `setup`, `recover --change`, `restore --change` or
-    /// `backup tombstones`, without a cluster
+    /// Review and sign a file from `setup`, `backup tombstones`, or the `--change` of `recover`,
+    /// `restore` or `key recover`, without a cluster
     Sign(crate::signed_file::Sign),
 }
 

@@ -1,6 +1,7 @@
 //! `cluster settings`: shows and changes the settings of a cluster.
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::Client;
 use wire::{Minting, Patch, PlaintextExport, ServeOn, Settings, SettingsPatch, Span};
 
@@ -13,11 +14,11 @@ use crate::{CliError, GlobalOptions, consent, input::values};
 #[derive(Args, Debug)]
 pub struct SetSettings {
     /// The minimum waiting period before a key is destroyed. Less than 24h requires
-    /// operator signatures
+    /// operator signatures, and also shortens `--destruction-after` unless you set that
     #[arg(long, value_name = "DURATION")]
     min_destruction_after: Option<Span>,
     /// The waiting period of a destruction that names none, and of an expiry; or `none` for the
-    /// default of 30 days
+    /// default, which is 30 days unless the minimum is longer or below 24h
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_after: Option<Patch<Span>>,
     /// How long the cluster remembers an `Idempotency-Key`
@@ -83,7 +84,7 @@ pub struct SetSettings {
     preferred_zone: Option<String>,
     /// Whether new key material is unusable until it is backed up. Turning this on needs a recovery
     /// kit, and a bucket or a folder that all nodes share. `default` acts as on while both exist
-    #[arg(long, value_name = "BOOL", value_parser = flag_or_default)]
+    #[arg(long, value_name = "BOOL", value_parser = flag_or_default())]
     backup_before_use: Option<Patch<bool>>,
     /// Whether new keys may be exportable in plaintext, as KMIP objects are by default
     #[arg(long, value_parser = one_of!(PlaintextExport))]
@@ -129,6 +130,15 @@ impl SetSettings {
             self.update(client, patch).await?
         };
         global.show(&settings, table)?;
+        if let Some(min) = self.min_destruction_after
+            && settings.destruction_after == Some(min)
+            && self.destruction_after.is_none()
+        {
+            notice(format!(
+                "warning: every destruction and expiry now waits {min} by default. To keep a longer \
+                 default, set `--destruction-after`"
+            ));
+        }
         if self.minting == Some(Minting::Within) {
             notice(
                 "tokens, machines, bindings and policies that were made under `open` stay: review them with \
@@ -248,9 +258,7 @@ fn rate(text: &str) -> Result<u32, std::num::ParseIntError> {
     if text == "unlimited" { Ok(0) } else { text.parse() }
 }
 
-fn flag_or_default(text: &str) -> Result<Patch<bool>, &'static str> {
-    if text == "default" {
-        return Ok(Patch::Clear);
-    }
-    text.parse().map(Patch::Set).map_err(|_| "it must be `true`, `false` or `default`")
+fn flag_or_default() -> impl TypedValueParser<Value = Patch<bool>> {
+    PossibleValuesParser::new(["true", "false", "default"])
+        .map(|word| word.parse().map_or(Patch::Clear, Patch::Set))
 }

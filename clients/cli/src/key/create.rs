@@ -63,7 +63,8 @@ pub struct Create {
     /// Allow only decrypting and verifying after this time: RFC 3339, or a duration from now
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     deactivate_at: Option<Time>,
-    /// Destroy the key at this time: RFC 3339, or a duration from now
+    /// Stop all use at this time, and destroy the key after the waiting period: RFC 3339, or a
+    /// duration from now
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     expires_at: Option<Time>,
     /// The maximum number of encrypt or sign operations, across all versions

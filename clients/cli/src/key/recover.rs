@@ -201,11 +201,30 @@ impl Recovery {
         if !missing.is_empty() {
             let missing = list_versions(&missing);
             notice(format!(
-                "still lost: versions {missing}. Run this command again to look for them"
+                "still lost: versions {missing}. If you need them, run this command again"
             ));
         }
         if key.state == wire::KeyState::Disabled {
             notice(format!("the key is disabled until you run `strongroom key enable {target}`"));
+        }
+        if let Some(former) = &key.former_name {
+            notice(format!(
+                "warning: the name {former} is taken, so calls that use it do not reach this key. See \
+                 \"If the name is taken\" in the manual"
+            ));
+        }
+        if let Some(oldest) = recovered.first().filter(|oldest| oldest.0 < key.decrypt_from) {
+            notice(format!(
+                "version {oldest} stays unusable until you run `strongroom key update {target} \
+                 --decrypt-from {oldest}`"
+            ));
+        }
+        if key.purpose == wire::Purpose::CertificateAuthority
+            && key.state == wire::KeyState::Disabled
+        {
+            notice(
+                "a destroyed CA returns without requesters: name them again with `ca profile put`",
+            );
         }
         let versions = self.client.versions(&key.name).await.unwrap_or_default().into_iter();
         let disabled = versions.filter(|version| version.state == wire::VersionState::Disabled);

@@ -174,7 +174,12 @@ fn link_facts(link: &KeyLink) -> [(&'static str, String); 8] {
 
 fn destroyed_at(key: &Key) -> Option<Time> {
     let is_end = |it: &&Transition| it.version.is_none() && it.state == KeyState::Destroyed;
-    key.transitions.iter().find(is_end).map(|it| it.at)
+    // A recovered key has its earlier destructions in its history.
+    key.transitions
+        .iter()
+        .rfind(is_end)
+        .filter(|_| key.state == KeyState::Destroyed)
+        .map(|it| it.at)
 }
 
 fn rotation(Rotation { period, next_at, jitter, retire_after }: Rotation) -> String {

@@ -40,8 +40,9 @@ impl ApplyContext<'_> {
         let min = crate::cluster::view::settings(&self.draft)?.min_destruction_after;
         let after = after.unwrap_or(crate::view::destruction_after(&self.draft)?);
         if after < min {
-            let seconds = min.0 / 1000;
-            return Err(Reject::Invalid(format!("`after` must be at least {seconds}s")).into());
+            let message =
+                format!("`after` must be at least {}s (`min_destruction_after`)", min.0 / 1000);
+            return Err(Reject::Invalid(message).into());
         }
         Ok(self.now.plus(after))
     }

@@ -39,6 +39,7 @@ impl ApplyContext<'_> {
             } else {
                 self.save_version(&key, stored)?;
             }
+            key.lifecycle.transit.make_available(before.version);
             key.lifecycle.awaits_import &= before.version != key.primary;
         }
         key.lifecycle.phase.restrict(&saved.phase);
@@ -195,6 +196,9 @@ impl ApplyContext<'_> {
             }
         }
         if key.purpose == model_types::Purpose::CertificateAuthority {
+            for version in saved.versions.iter().filter(|_| was_destroyed) {
+                self.check_parent_revocations(key.id, &version.chain, saved.at)?;
+            }
             self.recover_ca(key, saved.ca.as_ref(), was_destroyed)?;
         }
         Ok(())

@@ -14,7 +14,7 @@ impl ApplyContext<'_> {
         version: Option<Version>,
         step: &LifecycleStep,
     ) -> Result<Receipt, ApplyError> {
-        let before = self.load_target(target)?;
+        let mut before = self.load_target(target)?;
         if let LifecycleStep::Compromise { occurred_at: Some(at), .. } = step
             && *at > self.now.plus(crate::CLOCK_JUMP_MAX)
         {
@@ -40,6 +40,9 @@ impl ApplyContext<'_> {
         let id = before.id;
         if next != stored {
             next = self.save_version(&before, next)?;
+            if *step == LifecycleStep::CancelDestruction && self.has_format_8()? {
+                before.lifecycle.transit.make_available(version);
+            }
             self.save_key_with_receipt(before)?;
         }
         Ok(Receipt::Version { key: id, version: Box::new(next.without_material()) })

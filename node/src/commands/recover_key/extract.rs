@@ -109,6 +109,15 @@ impl<'a> Extractor<'a> {
         Ok(key.state.destroyed_at().is_none())
     }
 
+    /// Returns the last time before a state at which it had one of the lost versions that it has erased.
+    pub(super) fn before_erasure(&self, backup: &LoadedBackup) -> Result<Option<Time>, String> {
+        let Some((key, versions)) = self.read(backup)? else { return Ok(None) };
+        let history = view::transitions(&backup.records, &key).map_err(text)?;
+        let erased = versions.iter().filter(|stored| stored.wrapped.is_none());
+        let times = erased.filter_map(|stored| stored.erased_at(&history)?.0.checked_sub(1));
+        Ok(times.map(Time).filter(|at| *at < backup.complete_at).max())
+    }
+
     pub(super) fn extract(&mut self, backup: &LoadedBackup) -> Result<Extraction, String> {
         self.note_restrictions(backup)?;
         let Some((key, versions)) = self.read(backup)? else {

@@ -181,7 +181,8 @@ pub(super) fn foreign(facts: &Facts, found: &ForeignBackups) -> Finding {
     };
     let message = format!(
         "The backup folder of {} has {} of an earlier or later cluster. Nodes never delete such \
-         backups, which may hold destroyed keys, so remove them when you no longer need them.{examples}",
+         backups, which may hold destroyed keys. Remove them once you will not need them for a restore \
+         or for `key recover`.{examples}",
         member_name(facts, *node),
         counted(usize::try_from(*count).unwrap_or(usize::MAX), "backup")
     );

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use model::{Key, KeyVersion, Records, RecoverKey, RecoveredMaterial, Reject, view};
 use model_types::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX};
-use model_types::{KeyName, Purpose, State, Version};
+use model_types::{KeyName, Purpose, Version};
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, OperatorConsent, ReadResponse,
     RequestContext, active_epoch,
@@ -150,16 +150,12 @@ fn describe(
     let predecessors = view::successions(records)?.into_iter().rev().map(|earlier| earlier.from);
     let history = view::transitions(records, key)?;
     let lost = |stored: &KeyVersion| {
-        let deletion = history.iter().rfind(|transition| {
-            (transition.version, transition.state) == (Some(stored.version), State::PendingImport)
-        });
-        let erased_at = stored.state.destroyed_at().or(deletion.map(|deletion| deletion.at));
         let damaged = damaged.contains(&stored.version);
         (damaged || stored.has_lost_material()).then_some(LostVersion {
             version: stored.version.0,
             created_at: values::Time(stored.created_at.0),
             damaged,
-            erased_at: erased_at.filter(|_| !damaged).map(|at| values::Time(at.0)),
+            erased_at: stored.erased_at(&history).filter(|_| !damaged).map(|at| values::Time(at.0)),
         })
     };
     let recoveries = view::key_recoveries(records, key.id)?.len();
