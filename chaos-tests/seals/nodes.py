@@ -231,5 +231,5 @@ class Cluster:
         """Returns the options with which `restore` reads the new backup."""
         self.recipient = self.recipient or self.site.succeed("backup", "keygen", "--out", self.identity).strip()
         file = self.site.root / f"{secrets.token_hex(4)}.backup"
-        self.run("backup", "--recipient", self.recipient, "--out", file)
+        self.run("backup", "--recipient", self.recipient, "--out", file, "--without-kit")
         return ("--from", file, "--identity", self.identity, *self.operator)

@@ -86,6 +86,8 @@ async fn a_cluster_is_refused_once_a_successor_has_more_key_material() {
     let origin = format!("(\"fire\") from {first}");
     assert_says(&run_cli(&cluster, VERIFY, 1), &["--cluster", "an original cluster", &origin]);
     let file = base_of(&chains(&folder, &first)[0]);
+    // `restore` refuses a running member before it reads a backup.
+    stop(&mut cluster).await;
     for line in [
         format!("{VERIFY} --cluster {first}"),
         format!("{VERIFY} --cluster {first} --until {before}"),
@@ -100,6 +102,7 @@ async fn a_cluster_is_refused_once_a_successor_has_more_key_material() {
     assert_says(&run_cli(&cluster, &accepted, 0), &["warning: superseded", &second]);
 
     // The third cluster supersedes the first even without the second's files.
+    cluster.restart(0).await;
     restore(&mut cluster, &format!("--cluster {second}")).await;
     let third = cluster.status().await.cluster_id;
     await_stored(&cluster).await;
