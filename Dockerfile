@@ -5,7 +5,7 @@
 #   lean         only the binary, the C and C++ libraries and the CA certificates
 #
 # The base images are arguments, so you can use a mirror or a local image if the public ones are unreachable.
-ARG BUILD_BASE=rust:1.95-bookworm
+ARG BUILD_BASE=rust:1.100-bookworm
 ARG RUN_BASE=debian:bookworm-slim
 ARG VERSION=0.6.0
 ARG REVISION=

@@ -43,7 +43,6 @@ mod tests {
     use super::read;
 
     #[test]
-    #[expect(clippy::float_cmp, reason = "small integers are exact")]
     fn series_of_one_name_are_summed_and_others_are_not() {
         let page = "# TYPE a counter\na 2\na{b=\"c d\"} 3\na_total 5\n";
         assert_eq!(read(page, "a"), 5.0);

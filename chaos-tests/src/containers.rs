@@ -23,7 +23,7 @@ use crate::requirements::tool;
 use crate::workload::WorkloadTarget;
 
 /// The Dockerfile's default base image for compiling.
-const BUILD_BASE: &str = "rust:1.95-bookworm";
+const BUILD_BASE: &str = "rust:1.100-bookworm";
 const SERVE_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -59,7 +59,12 @@ impl Identity {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(certificates(ca)?);
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(io::Error::other)?;
-        let builder = rustls::ClientConfig::builder().with_root_certificates(roots);
+        let builder = rustls::ClientConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots);
         let config = builder.with_client_auth_cert(certificates(certificate)?, key);
         Ok(Self(Arc::new(config.map_err(io::Error::other)?)))
     }

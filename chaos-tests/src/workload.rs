@@ -197,7 +197,7 @@ impl Load {
     /// Removes and returns the ciphertexts of a [`Load::mixed`] with `has_backup`.
     pub fn take_ciphertexts(&self) -> Vec<Value> {
         let take = |mixed: &Arc<MixedWorkload>| std::mem::take(&mut lock(&mixed.pool).ciphertexts);
-        self.mixed.as_ref().map(take).unwrap_or_default()
+        self.mixed.as_ref().map_or_default(take)
     }
 
     /// Stops the callers after their current operation.

@@ -81,8 +81,7 @@ pub(crate) fn sentence(text: &str) -> String {
     let mut characters = text.trim_end_matches('.').chars();
     characters
         .next()
-        .map(|first| format!("{}{}.", first.to_uppercase(), characters.as_str()))
-        .unwrap_or_default()
+        .map_or_default(|first| format!("{}{}.", first.to_uppercase(), characters.as_str()))
 }
 
 #[test]

@@ -186,7 +186,7 @@ impl Config {
 
     /// The address at which clients reach this node. Empty for an arbiter.
     pub(crate) fn api_address(&self) -> String {
-        self.api.as_ref().map(|api| api.advertise.clone()).unwrap_or_default()
+        self.api.as_ref().map_or_default(|api| api.advertise.clone())
     }
 
     /// Whether the node joins a cluster without `strongroom join`.

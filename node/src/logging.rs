@@ -87,7 +87,7 @@ pub(crate) fn shutdown() {
 /// The current log level or filter.
 pub(crate) fn level() -> String {
     let chosen = LOGGING.get().map(|logging| logging.chosen.lock());
-    chosen.map(|it| it.unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
+    chosen.map_or_default(|it| it.unwrap_or_else(PoisonError::into_inner).clone())
 }
 
 pub(crate) fn set_level(level: &str) -> Result<(), LoggingError> {

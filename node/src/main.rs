@@ -128,7 +128,7 @@ mod tests {
     fn every_example_is_a_command_that_parses() {
         let mut examples = 0;
         for (path, command) in commands(&program(), "") {
-            let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let text = command.get_after_help().map_or_default(ToString::to_string);
             for example in text.lines().filter_map(|line| line.strip_prefix("  ")) {
                 assert!(
                     example.starts_with(&path),

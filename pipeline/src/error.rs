@@ -102,7 +102,7 @@ pub enum Error {
     #[error("{0}")]
     ForbiddenBySetting(String),
     /// Other people must approve the request first. It is `None` until the gateway has stored it.
-    #[error("other people must approve this request first{}", .0.as_ref().map(|it| format!(": {} has {} of {} approvals", it.id, it.have, it.needed)).unwrap_or_default())]
+    #[error("other people must approve this request first{}", .0.as_ref().map_or_default(|it| format!(": {} has {} of {} approvals", it.id, it.have, it.needed)))]
     ApprovalRequired(Option<Box<crate::PendingApproval>>),
     #[error(
         "you cannot decide about your own request, not even with another credential that you created"

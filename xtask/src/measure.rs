@@ -192,7 +192,7 @@ fn run_scenario(scenario: &str, measurement: &Measurement, out: &Path) -> Outcom
         let start = Instant::now();
         run(&mut tool)?;
         took += start.elapsed();
-        let prefix = seed.map(|seed| format!("seed {seed}: ")).unwrap_or_default();
+        let prefix = seed.map_or_default(|seed| format!("seed {seed}: "));
         for (name, value) in ChaosReport::load(out)?.figures() {
             figures.push((format!("{prefix}{name}"), value));
         }

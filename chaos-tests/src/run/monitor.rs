@@ -122,7 +122,7 @@ async fn send_canaries(run: Arc<RunState>, node: usize) {
 }
 
 async fn show_progress(run: Arc<RunState>) {
-    for second in 1.. {
+    for second in 1..=u64::MAX {
         sleep(SECOND).await;
         let counts = run.recorder.counts();
         let leader = run.leader().map_or("none", |node| &run.cluster.nodes[node].name);

@@ -86,7 +86,7 @@ impl Caller {
             seed,
         );
         Self {
-            vault_nodes: vault.as_ref().map(per_node).unwrap_or_default(),
+            vault_nodes: vault.as_ref().map_or_default(per_node),
             aws_nodes: aws.unwrap_or_default(),
             ..caller
         }

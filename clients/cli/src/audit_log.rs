@@ -323,7 +323,7 @@ fn status(log: &AuditStatus, names: &NodeDirectory) -> Page {
         }
     });
     let failing = |failure: &Option<String>| {
-        failure.as_ref().map(|reason| format!("; fails on {reason}")).unwrap_or_default()
+        failure.as_ref().map_or_default(|reason| format!("; fails on {reason}"))
     };
     let sinks = log
         .sinks

@@ -69,7 +69,7 @@ impl Options {
 
 fn csv_row(key: &InventoryKey) -> String {
     fn or_empty(value: Option<impl ToString>) -> String {
-        value.map(|it| it.to_string()).unwrap_or_default()
+        value.map_or_default(|it| it.to_string())
     }
     let findings: Vec<_> = key.findings.iter().map(ToString::to_string).collect();
     let cells = [

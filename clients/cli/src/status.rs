@@ -150,8 +150,8 @@ impl StatusOutput {
                 ("note", or_dash(node.note.clone())),
             ])
         });
-        let loss = self.loss.as_ref().map(ToString::to_string).unwrap_or_default();
-        let cluster = self.cluster.as_ref().map(describe).unwrap_or_default();
+        let loss = self.loss.as_ref().map_or_default(ToString::to_string);
+        let cluster = self.cluster.as_ref().map_or_default(describe);
         // Render the warnings as name-value pairs, so that they wrap on a narrow terminal.
         let warning = |line: &String| ("warning:", printable::line(line).into_owned());
         let warnings: Vec<_> =

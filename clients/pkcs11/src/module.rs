@@ -96,7 +96,7 @@ pub(crate) fn initialize(environment: Environment<'_>) -> Result<()> {
         is_new(module)?;
         // A handle of the parent must not become valid again with another meaning.
         let (last_session, mut handles) =
-            module.take().map(|parent| (parent.last_session, parent.handles)).unwrap_or_default();
+            module.take().map_or_default(|parent| (parent.last_session, parent.handles));
         handles.remove_session_objects(None);
         let sessions = BTreeMap::new();
         *module = Some(Module {

@@ -162,8 +162,7 @@ impl Web {
             return Err(error.clone());
         }
         let proxy = if uri.scheme_str() == Some("https") { (self.proxy_for)(&uri)? } else { None };
-        let route =
-            proxy.as_ref().map(|it| format!(" through the proxy {}", it.uri)).unwrap_or_default();
+        let route = proxy.as_ref().map_or_default(|it| format!(" through the proxy {}", it.uri));
         let failed = |reason: String| Error::Local(format!("{url}{route}: {reason}"));
         let mut request = http::Request::builder().uri(uri).header(ACCEPT, "application/json");
         if method == Method::POST {

@@ -24,7 +24,7 @@ struct Postcard;
 
 impl Codec for Postcard {
     fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-        postcard::to_stdvec(value).unwrap()
+        postcard::to_vec(value).unwrap()
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T> {

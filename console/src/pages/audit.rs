@@ -197,10 +197,8 @@ async fn search_url(context: &Context) -> Result<Url> {
     }
     let mut url = context.with_parameters(Url::api(scope(context)?, "audit/entries"), &FILTERS);
     for name in ["from", "to"] {
-        url = url.query(
-            name,
-            &time_parameter(context, name)?.map(|time| time.to_string()).unwrap_or_default(),
-        );
+        url = url
+            .query(name, &time_parameter(context, name)?.map_or_default(|time| time.to_string()));
     }
     Ok(url.query("reads", if includes_reads(context) { "" } else { "false" }))
 }

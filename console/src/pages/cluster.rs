@@ -162,7 +162,7 @@ fn node_table(context: &Context, status: &ClusterStatus) -> Markup {
         "Zone" => { (node.zone.as_deref().unwrap_or_default()) }
         "Role" => { (node.role_name().unwrap_or_default()) @if node.cordoned { " " (badge("cordoned")) } }
         "Phase" => { (badge(node.phase.map_or("unreachable", wire::Phase::as_str))) }
-        "Lag (entries)" => { (node.lag.map(number).unwrap_or_default()) }
+        "Lag (entries)" => { (node.lag.map_or_default(number)) }
         "Slot" => { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }
         "Protection" => { @if let Some(protection) = &node.protection { (protection) } }
         "Free disk" => { @if let Some(storage) = node.storage { (number(storage.free_bytes >> 20)) " MiB" } }

@@ -46,7 +46,7 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
     let schedule = rotation.map_or([None; 3], |rotation| {
         [Some(rotation.period), rotation.jitter, rotation.retire_after]
     });
-    let durations = schedule.map(|span| span.map(|span| span.to_string()).unwrap_or_default());
+    let durations = schedule.map(|span| span.map_or_default(|span| span.to_string()));
     let lines = labels.iter().map(line).collect::<Vec<_>>().join("\n");
     let current = Settings { description, schedule, labels };
     let is_conflict = error.is_some_and(|error| error.code == Code::RevisionMismatch);

@@ -76,7 +76,7 @@ async fn sinks_and_certificates(
 ) -> Result<Vec<Item>> {
     let sees_sinks = context.may_in_cluster(Right::ListAuditSinks);
     let listed = context.get_if::<Sinks>(sees_sinks, Url::new("/v1/audit/sinks")).await?;
-    let mut items = attention::sinks(audit, &listed.map(|listed| listed.sinks).unwrap_or_default());
+    let mut items = attention::sinks(audit, &listed.map_or_default(|listed| listed.sinks));
     items.extend(expiring_certificates(context).await?);
     Ok(items)
 }

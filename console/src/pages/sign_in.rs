@@ -82,12 +82,8 @@ fn next_page(wanted: &str) -> &str {
 }
 
 pub(super) async fn form(request: &BrowserRequest, error: Option<&Problem>) -> Response {
-    let issuers = request
-        .api
-        .get(Url::new("/v1/auth/issuers"))
-        .await
-        .map(|LoginIssuers(all)| all)
-        .unwrap_or_default();
+    let issuers =
+        request.api.get(Url::new("/v1/auth/issuers")).await.map_or_default(|LoginIssuers(all)| all);
     let content = html! {
         h1 { "Sign in" }
         @if let Some(error) = error { (error_notice(error)) }

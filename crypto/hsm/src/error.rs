@@ -134,7 +134,7 @@ impl HsmError {
 }
 
 fn with_serial(serial: Option<&str>) -> String {
-    serial.map(|serial| format!(" with the serial number {serial:?}")).unwrap_or_default()
+    serial.map_or_default(|serial| format!(" with the serial number {serial:?}"))
 }
 
 fn list(labels: &[String]) -> String {

@@ -23,7 +23,8 @@ pub(crate) fn slow_hash<const LENGTH: usize>(
     let mut output = Zeroizing::new([0; LENGTH]);
     // The system allocator returns this memory to the kernel when it is freed. The program's own
     // allocator would keep it for as long as the node is idle.
-    let mut memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
+    let mut memory = Vec::with_capacity_in(params.block_count(), System);
+    memory.resize(params.block_count(), Block::new());
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
     let pin = pin.expose_secret().as_bytes();
     let hashed = argon2.hash_password_into_with_memory(pin, salt, &mut *output, &mut *memory);

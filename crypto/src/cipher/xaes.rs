@@ -56,14 +56,13 @@ fn derive(
     double(&mut subkey);
 
     let mut derived = Zeroizing::new([0; KEY_LEN]);
-    for (index, half) in (1u8..).zip(derived.chunks_exact_mut(16)) {
+    for (index, half) in (1u8..).zip(derived.as_chunks_mut::<16>().0) {
         half[1] = index;
         half[2] = b'X';
         half[4..].copy_from_slice(&nonce[..12]);
         for (byte, mask) in half.iter_mut().zip(subkey) {
             *byte ^= mask;
         }
-        let half: &mut [u8; 16] = half.try_into().expect("half a key has 16 bytes");
         cipher.encrypt_block(half.into());
     }
     subkey.zeroize();
@@ -196,8 +195,8 @@ mod tests {
                     let turned = moved.rotate_left((t + 1) * (t + 2) / 2 % 64);
                     moved = std::mem::replace(&mut a[x + 5 * y], turned);
                 }
-                for row in a.chunks_exact_mut(5) {
-                    let old: [u64; 5] = (&*row).try_into().unwrap();
+                for row in a.as_chunks_mut::<5>().0 {
+                    let old = *row;
                     for x in 0..5 {
                         row[x] = old[x] ^ (!old[(x + 1) % 5] & old[(x + 2) % 5]);
                     }

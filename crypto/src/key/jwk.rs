@@ -34,7 +34,7 @@ impl PublicKey {
     /// Returns the key's JWK fields (RFC 7517, RFC 8037 and the AKP key type), without `kid` and
     /// `use`.
     pub fn jwk(&self) -> BTreeMap<String, String> {
-        let name = names(self.algorithm).map(|names| names.jose.to_owned()).unwrap_or_default();
+        let name = names(self.algorithm).map_or_default(|names| names.jose.to_owned());
         let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
         let (kty, members) = match self.algorithm.family() {
             Family::Aead | Family::KeyWrap | Family::Hmac | Family::RawAes | Family::Opaque => {

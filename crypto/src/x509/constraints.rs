@@ -169,8 +169,7 @@ impl IssuerLimits {
             return None;
         }
         let name = holder.subject();
-        let parts =
-            X509Name::from_der(&name).map(|(_, name)| components(&name)).unwrap_or_default();
+        let parts = X509Name::from_der(&name).map_or_default(|(_, name)| components(&name));
         let contains = |subtree: &Subtree| {
             let Subtree::Directory(start) = subtree else { return None };
             Some(parts.starts_with(start))

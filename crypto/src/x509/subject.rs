@@ -212,7 +212,7 @@ pub(super) fn text(name: &X509Name<'_>) -> String {
 
 /// Like [`text`], for a name in DER. A malformed name gives an empty text.
 pub(super) fn der_text(name: &[u8]) -> String {
-    X509Name::from_der(name).map(|(_, name)| text(&name)).unwrap_or_default()
+    X509Name::from_der(name).map_or_default(|(_, name)| text(&name))
 }
 
 /// Decodes an attribute of any of the string types that RFC 5280 allows in a name.

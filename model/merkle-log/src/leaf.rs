@@ -6,7 +6,6 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use crate::bundle;
@@ -153,8 +152,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         self.rests_on.truncate(NAMED_KEYS_MAX / 2);
         let write = |bundle: &mut Vec<u8>| {
             bundle.push(FORMAT);
-            *bundle = postcard::to_extend(&self, std::mem::take(bundle))
-                .expect("writing to memory does not fail");
+            postcard::to_extend(&self, bundle).expect("writing to memory does not fail");
         };
         let Some(start) = bundle::push_with(bundle, write) else {
             let header = self.stamp;
@@ -171,7 +169,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
     pub fn topic_length(&self) -> usize {
         let Self { reason, action, who, roles, namespace, keys, .. } = self;
         let topic = (reason, action, who, roles, namespace, keys);
-        postcard::serialize_with_flavor(&topic, Size::default()).expect("counting does not fail")
+        postcard::serialized_size(&topic).expect("counting does not fail")
     }
 
     /// Decodes an audit leaf. Trailing bytes are rejected.

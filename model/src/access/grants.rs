@@ -175,7 +175,7 @@ impl Grant {
 
 /// The prefix of the grants in a namespace, or on one of its keys.
 fn prefix(namespace: &Namespace, key: Option<&KeyName>) -> Vec<u8> {
-    let key = key.map(|it| [it.as_bytes(), &[0]].concat()).unwrap_or_default();
+    let key = key.map_or_default(|it| [it.as_bytes(), &[0]].concat());
     record_key(tables::KEY_GRANT, &[namespace.as_bytes(), &[0], &key])
 }
 

@@ -202,8 +202,8 @@ impl ApplyContext<'_> {
             ("from_term", plan.term.to_string()),
             ("from_size", size.to_string()),
             ("from_root", hex::encode(head.tree.root())),
-            ("from_log_key", old.log_key.as_ref().map(|key| key.vkey.clone()).unwrap_or_default()),
-            ("from_checkpoint", old.checkpoint.as_ref().map(signed).unwrap_or_default()),
+            ("from_log_key", old.log_key.as_ref().map_or_default(|key| key.vkey.clone())),
+            ("from_checkpoint", old.checkpoint.as_ref().map_or_default(signed)),
         ];
         let reason = if plan.cause == SuccessionCause::Restored { "restored" } else { "recovered" };
         let mut leaf = Leaf { reason: reason.into(), ..self.event("succeeded", details) };

@@ -32,7 +32,7 @@ impl ApplyContext<'_> {
             return Ok(None);
         }
         let mut details = change_details(&command.change);
-        details.extend(result.map(receipt_details).unwrap_or_default());
+        details.extend(result.map_or_default(receipt_details));
         let changes_cosigners = matches!(result, Ok(Receipt::Member(_)))
             || (command.change.switches_to() >= Some(crate::FORMAT_6)
                 && crate::view::present_members(&self.draft)?
@@ -156,7 +156,7 @@ fn change_details(change: &Change) -> Details {
             [new_key_details(&it.key), lifecycle_details(&it.life)].concat()
         }
         Change::Key(KeyChange::CreateTaggedKey(it)) => {
-            let policy = it.policy.as_ref().map(crate::PolicyDocument::details).unwrap_or_default();
+            let policy = it.policy.as_ref().map_or_default(crate::PolicyDocument::details);
             [new_key_details(&it.key), vec![("tags", non_empty_list(it.tags.keys()))], policy]
                 .concat()
         }

@@ -234,9 +234,8 @@ fn version_effects(
 ) -> Vec<Effect> {
     let old_expiry = old.and_then(KeyVersion::material_expires_at);
     let new_expiry = new.material_expires_at();
-    let mut effects = old
-        .map(|old| state_effects((old.state, &old.phase), (new.state, &new.phase)))
-        .unwrap_or_default();
+    let mut effects =
+        old.map_or_default(|old| state_effects((old.state, &old.phase), (new.state, &new.phase)));
     if new.wrapped.is_some() {
         effects.extend(deletion_effects(
             old_expiry.filter(|_| !old_key.deletion_protection),

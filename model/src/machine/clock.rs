@@ -45,8 +45,7 @@ impl ApplyContext<'_> {
         // KEK, which shows that they have run. An arbiter holds no KEK, so its reading shows that.
         let active = self.cluster()?.active_epoch;
         let stored = read::<KekEpoch>(&self.draft, &at::epoch(active))?
-            .map(|epoch| epoch.acknowledged)
-            .unwrap_or_default();
+            .map_or_default(|epoch| epoch.acknowledged);
         let has_run = |member: &Member| {
             stored.contains(&member.node)
                 || (member.is_arbiter() && readings.contains_key(&member.node))

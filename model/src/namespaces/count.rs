@@ -93,6 +93,6 @@ impl ApplyContext<'_> {
     fn quotas(&self, scope: &Scope) -> Result<Quotas, ApplyError> {
         let record =
             scope.namespace().map(|name| view::namespace(&self.draft, name)).transpose()?;
-        Ok(record.flatten().map(|record| record.quotas).unwrap_or_default())
+        Ok(record.flatten().map_or_default(|record| record.quotas))
     }
 }

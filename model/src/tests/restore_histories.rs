@@ -386,8 +386,8 @@ impl History {
         wait(&mut after_the_hold, Span(ERASURE_HOLD.0 - 1));
 
         let erased = lost(&backup.replica, &after_the_hold);
-        let mut proven = list.map(|list| list.erased.clone()).unwrap_or_default();
-        let erased_by = list.map(|list| list.source.erased_by.clone()).unwrap_or_default();
+        let mut proven = list.map_or_default(|list| list.erased.clone());
+        let erased_by = list.map_or_default(|list| list.source.erased_by.clone());
         proven.retain(|number| backup.returned_by.get(number) <= erased_by.get(number));
         assert!(
             erased.is_subset(&proven),

@@ -24,7 +24,9 @@ pub enum RecordDecodeError {
 
 /// Encodes a value as a format byte followed by postcard.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("writing to memory does not fail")
+    let mut bytes = vec![FORMAT];
+    postcard::to_extend(value, &mut bytes).expect("writing to memory does not fail");
+    bytes
 }
 
 /// Decodes the output of [`encode`], rejecting unknown formats and trailing bytes.

@@ -93,7 +93,7 @@ impl AuditEntry {
         let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
         let key = |key: merkle_log::KeyUse| AuditKey {
             name: non_empty(key.name),
-            id: key.id.map(hex::encode).unwrap_or_default(),
+            id: key.id.map_or_default(hex::encode),
             version: key.version,
             items: key.items.into(),
             failed: key.failed.into(),
@@ -120,7 +120,7 @@ impl AuditEntry {
             rests_on,
             policies: leaf.policies,
             request_id: leaf.request_id,
-            source: leaf.source.map(|source| source.to_string()).unwrap_or_default(),
+            source: leaf.source.map_or_default(|source| source.to_string()),
             edge: leaf.edge,
             aad: leaf.aad.map(|tag| tag.to_string()),
             decided_at: Time(header.at.saturating_sub(leaf.age)).min(Time::MAX),

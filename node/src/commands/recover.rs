@@ -287,8 +287,8 @@ fn other_voters(survivor: &SurvivingReplica, me: NodeId) -> Result<Vec<Voter>, S
         others.push(Voter {
             node,
             name: member.map_or_else(|| node.to_string(), |member| member.name.clone()),
-            address: member.map(|member| member.peer_address.clone()).unwrap_or_default(),
-            identity: statement.map(|statement| statement.identity).unwrap_or_default(),
+            address: member.map_or_default(|member| member.peer_address.clone()),
+            identity: statement.map_or_default(|statement| statement.identity),
         });
     }
     Ok(others)

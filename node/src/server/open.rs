@@ -146,7 +146,7 @@ pub(super) async fn open(
     };
     admin::spawn(admin::socket(&config.data_dir), admin);
 
-    let expect = config.bootstrap.as_ref().map(|it| it.expect.clone()).unwrap_or_default();
+    let expect = config.bootstrap.as_ref().map_or_default(|it| it.expect.clone());
     let (expected_sender, expected) = watch::channel(expect);
     if config.bootstrap.is_some() {
         tokio::spawn(

@@ -96,7 +96,7 @@ pub(crate) fn permits(ca: &X509Certificate<'_>, certificate: &X509Certificate<'_
     // extension is missing or cannot be parsed, none were hidden, so there is nothing to check.
     let Ok(Some(extension)) = ca.name_constraints() else { return true };
     let Ok(alternative) = certificate.subject_alternative_name() else { return false };
-    let mut names = alternative.map(|it| it.value.general_names.clone()).unwrap_or_default();
+    let mut names = alternative.map_or_default(|it| it.value.general_names.clone());
     names.extend(
         certificate
             .subject()

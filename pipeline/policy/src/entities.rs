@@ -155,7 +155,7 @@ fn namespace(facts: &NamespaceFacts<'_>) -> Arc<Entity> {
 }
 
 fn key(namespace: &NamespaceFacts<'_>, name: &KeyName, key: Option<&KeyFacts<'_>>) -> Arc<Entity> {
-    let id = key.map(|key| hex::encode(key.id.0)).unwrap_or_default();
+    let id = key.map_or_default(|key| hex::encode(key.id.0));
     let attributes = [
         ("name", name.as_str().into()),
         ("algorithm", key.map_or("", |key| key.algorithm.as_str()).into()),

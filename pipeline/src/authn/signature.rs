@@ -126,6 +126,6 @@ mod set_once {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<OnceLock<[u8; 32]>, D::Error> {
-        Ok(Option::<[u8; 32]>::deserialize(deserializer)?.map(OnceLock::from).unwrap_or_default())
+        Ok(Option::<[u8; 32]>::deserialize(deserializer)?.map_or_default(OnceLock::from))
     }
 }

@@ -82,7 +82,7 @@ impl ProtectedResource {
     }
 
     pub(crate) fn quotas(&self) -> Quotas {
-        self.namespace.as_ref().map(|it| it.quotas).unwrap_or_default()
+        self.namespace.as_ref().map_or_default(|it| it.quotas)
     }
 
     /// All policies that apply to the resource: the cluster's first, then the namespace's, then the

@@ -112,7 +112,7 @@ async fn handle(
     payload: &mut Value,
 ) -> Result<Response, RequestError<Problem>> {
     let (request, body) = screened.admit(gateway, HttpBody::new(head, body), BODY_MAX).await?;
-    let media_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    let media_type = head.headers.get(CONTENT_TYPE).map_or_default(HeaderValue::as_bytes);
     if !media_type.to_ascii_lowercase().starts_with(b"application/jose+json") {
         return Err(RequestError::Malformed(Problem::wrong_media_type()));
     }

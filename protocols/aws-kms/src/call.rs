@@ -180,8 +180,7 @@ impl Call<'_> {
             Some((Error::Forbidden, _)) => {
                 let user = self.principal.arn(self.account.id);
                 let operation = self.operation.name;
-                let resource =
-                    resource.map(|arn| format!(" on resource: {arn}")).unwrap_or_default();
+                let resource = resource.map_or_default(|arn| format!(" on resource: {arn}"));
                 Code::AccessDenied.with(format!(
                     "User: {user} is not authorized to perform: kms:{operation}{resource}"
                 ))

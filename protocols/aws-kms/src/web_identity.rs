@@ -154,7 +154,7 @@ fn render(
         group.text("AccessKeyId", &key.access_key_id);
         group.text("SecretAccessKey", secret);
         group.text("SessionToken", session_token.as_deref().map_or("", String::as_str));
-        group.text("Expiration", &key.expires_at.map(|at| at.to_string()).unwrap_or_default());
+        group.text("Expiration", &key.expires_at.map_or_default(|at| at.to_string()));
     });
     result.group("AssumedRoleUser", |group| {
         group.text("Arn", &key.arn);

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use crate::state::merge::RecordRef;
 
 /// A record's key in a map. Most are stored inline, which saves a cache miss for each comparison.
-pub(super) type RecordName = SmallVec<[u8; 24]>;
+pub(super) type RecordName = SmallVec<u8, 24>;
 
 /// The approximate memory overhead of a map entry, excluding its key and value.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
@@ -34,7 +34,7 @@ impl Memtable {
                 self.removed.remove(&name);
                 self.bytes += size(&value);
                 let name_bytes = name.len();
-                match self.records.insert(RecordName::from_slice(&name), value) {
+                match self.records.insert(RecordName::from(name.as_slice()), value) {
                     Some(before) => self.bytes -= size(&before),
                     None => self.bytes += name_bytes,
                 }

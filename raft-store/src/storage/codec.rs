@@ -12,7 +12,9 @@ use serde::de::DeserializeOwned;
 pub(crate) const FORMAT: u8 = 1;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("writing to memory does not fail")
+    let mut bytes = vec![FORMAT];
+    postcard::to_extend(value, &mut bytes).expect("writing to memory does not fail");
+    bytes
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

@@ -180,7 +180,7 @@ async fn send_welcome(
 ) -> io::Result<()> {
     let limit = |max| u32::try_from(max).expect("the options were validated");
     let welcome = Welcome { frame_bytes_max: limit(frame_bytes_max), calls_max: limit(calls_max) };
-    let payload = postcard::to_stdvec(&welcome).expect("two numbers encode");
+    let payload = postcard::to_vec(&welcome).expect("two numbers encode");
     writer.write_frame(0, FrameKind::Welcome, &payload).await?;
     writer.flush().await
 }

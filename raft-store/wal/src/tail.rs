@@ -86,7 +86,7 @@ impl TailFile {
         file.read_exact_at(&mut bytes, 0).map_err(io)?;
         let mut newest: Option<(u64, TailMarker)> = None;
         let mut unreadable = None;
-        for slot in bytes.chunks_exact(SLOT_BYTES) {
+        for slot in bytes.as_chunks::<SLOT_BYTES>().0 {
             match decode(slot) {
                 Ok((found, _, _)) if found != identity => {
                     return Err(OpenError::WrongOwner { found, expected: identity });

@@ -156,8 +156,7 @@ impl AccessService {
 /// none.
 fn own_namespaces(authz: &AuthorizationContext<'_>) -> Result<Vec<NamespaceRecord>, Error> {
     let role_bindings = bindings::caller_bindings(authz, authz.caller())?;
-    let token_namespace =
-        authz.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
+    let token_namespace = authz.caller().details().map_or_default(|it| it.namespace.clone());
     let names: BTreeSet<_> = role_bindings
         .iter()
         .filter_map(|it| it.scope.namespace().cloned())

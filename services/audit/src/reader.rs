@@ -139,7 +139,7 @@ impl AuditReader {
             minimum: log.minimum,
             checkpoint_size: log.checkpoint.as_ref().map_or(0, |it| it.size),
             checkpoint_at: log.checkpoint.map(|it| values::Time(it.at.0)),
-            log_key: log.log_key.map(|key| key.vkey).unwrap_or_default(),
+            log_key: log.log_key.map_or_default(|key| key.vkey),
             state: state.into(),
             reason: degraded_reason.map(Into::into),
             copies: nodes.iter().filter(|node| node.complete).count() as u64,

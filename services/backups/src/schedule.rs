@@ -337,7 +337,7 @@ impl ScheduledBackups {
     }
 
     fn destination_status(&self) -> DestinationStatus {
-        self.member.get().map(MemberBackups::destination_status).unwrap_or_default()
+        self.member.get().map_or_default(MemberBackups::destination_status)
     }
 
     fn chain_status(&self) -> ChainStatus {
@@ -354,5 +354,5 @@ impl ScheduledBackups {
 
 fn response_of<T: Clone + Default>(node: NodeId, responses: &[(NodeId, T)]) -> T {
     let response = responses.iter().find(|(from, _)| *from == node);
-    response.map(|(_, response)| response.clone()).unwrap_or_default()
+    response.map_or_default(|(_, response)| response.clone())
 }

@@ -219,7 +219,7 @@ fn pending_erasure(pending: &PendingErasure) -> Finding {
     let subject = version
         .map_or_else(|| "The key".to_owned(), |version| format!("Version {version} of the key"));
     let expiry = key.lifecycle.expires_at.filter(|_| *cause == ErasureCause::KeyExpiry);
-    let expiry = expiry.map(|at| format!("expires at {} and ", time(at))).unwrap_or_default();
+    let expiry = expiry.map_or_default(|at| format!("expires at {} and ", time(at)));
     let cause = match cause {
         ErasureCause::Destruction => "destruction",
         ErasureCause::KeyExpiry | ErasureCause::MaterialExpiry => "expiry",

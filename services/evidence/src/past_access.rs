@@ -171,7 +171,7 @@ impl EvidenceService {
         period: ReportPeriod,
     ) -> Result<Option<History>, Error> {
         let (index, head) = self.read(|view| Ok((view.index(), view::audit_head(view)?)))?;
-        let now = head.map(|head| head.end.at).unwrap_or_default().max(self.local.now());
+        let now = head.map_or_default(|head| head.end.at).max(self.local.now());
         let records = PastRecords::load(&self.local.brief_reads(), index, key)?;
         // Read the start last, in case the history was pruned while it was copied.
         let Some(start) = self.read(|view| view::history_start(view))? else { return Ok(None) };

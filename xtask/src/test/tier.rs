@@ -4,7 +4,7 @@ use std::fmt;
 
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Tier {
-    /// Small tests that need only Rust, a C compiler, Python 3 and a Linux base system.
+    /// Small tests that need only Rust, a C compiler, Python and a Linux base system.
     #[default]
     Default,
     /// The slow tests that CI runs for every commit.

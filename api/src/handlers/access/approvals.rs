@@ -132,7 +132,7 @@ pub(crate) async fn stored_request(
         let (field, value) = fields.ok_or_else(missing)?;
         field.clone_from(value);
     }
-    let body = body.map(|it| it.to_string()).unwrap_or_default().into();
+    let body = body.map_or_default(|it| it.to_string()).into();
     Ok(OriginalRequest { method, path, body, approval: Some(details.id) })
 }
 

@@ -43,8 +43,8 @@ pub(crate) async fn discovery(
         ApiError::not_found("this node has no `api.issuer_url` in its configuration")
     })?;
     // A verifier requires the issuer to be the URL from which it fetched this document.
-    let namespace = Some(&call.request.namespace).filter(|_| !call.segment("ns").is_empty());
-    let prefix = namespace.map(|name| format!("/namespaces/{name}")).unwrap_or_default();
+    let namespace = (!call.segment("ns").is_empty()).then_some(&call.request.namespace);
+    let prefix = namespace.map_or_default(|name| format!("/namespaces/{name}"));
     let rsa = Scheme::RSA_JWS.iter().map(|(name, _)| *name);
     Reply::json(&wire::OpenidConfiguration {
         issuer: issuer(url, namespace),

@@ -128,7 +128,7 @@ impl Service for TamperingMember {
             } else {
                 &mut leaves[9]
             }) ^= 1;
-            Ok(postcard::to_stdvec(&response).unwrap().into())
+            Ok(postcard::to_vec(&response).unwrap().into())
         })
     }
 

@@ -137,7 +137,12 @@ async fn connections_end_with_their_certificate(fixture: &AuthFixture) {
         let certificate = root.certificate_during(&name, now() - 60..end);
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(&fixture.cluster.ca).unwrap()).unwrap();
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let builder = ClientConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots);
         let config = builder.with_client_auth_cert(certificate.chain, certificate.key).unwrap();
         let socket = TcpStream::connect(&fixture.cluster.nodes[0].address).await.unwrap();
         let server = socket.peer_addr().unwrap().ip().into();

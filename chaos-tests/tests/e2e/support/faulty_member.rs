@@ -112,7 +112,7 @@ impl FaultyMember {
 
 /// Encodes a peer message: a format byte, the variant number and the fields in postcard.
 pub(crate) fn message(variant: u8, fields: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(1_u8, variant, fields)).unwrap()
+    postcard::to_vec(&(1_u8, variant, fields)).unwrap()
 }
 
 /// Encodes a client request in the form in which a node forwards it to the leader.

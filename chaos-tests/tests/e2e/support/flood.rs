@@ -100,7 +100,12 @@ async fn flood() {
 pub(crate) fn connector(ca: &Path, protocol: &[u8]) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca).unwrap()).unwrap();
-    let mut config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let mut config =
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
     Arc::new(config).into()
 }
@@ -169,7 +174,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 /// Encodes the request headers as HPACK literals without indexing (RFC 7541 section 6.2.2).
 fn head(padding: usize, has_body: bool) -> Vec<u8> {
     let text = |text: &str| {
-        let rest = text.len().checked_sub(127).map(|rest| postcard::to_stdvec(&rest).unwrap());
+        let rest = text.len().checked_sub(127).map(|rest| postcard::to_vec(&rest).unwrap());
         [
             &[u8::try_from(text.len().min(127)).unwrap()],
             &rest.unwrap_or_default()[..],

@@ -267,8 +267,7 @@ fn with_last<T: Clone, const N: usize, const M: usize>(row: &[T; N], last: &T) -
 }
 
 fn quoted(id: &str, scope: &str, text: Option<&str>) -> String {
-    text.map(|text| format!("// {id} of {scope}\n{}", policy::for_display(text)))
-        .unwrap_or_default()
+    text.map_or_default(|text| format!("// {id} of {scope}\n{}", policy::for_display(text)))
 }
 
 #[cfg(test)]

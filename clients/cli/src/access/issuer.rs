@@ -102,7 +102,7 @@ fn print_warnings(issuer: &Issuer) {
 
 fn fetch_error(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
-    let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
+    let since = state.fetched_at.map_or_default(|at| format!(" since {at}"));
     let name = &issuer.name;
     let reason = state.error.as_ref()?;
     Some(format!("the keys of the issuer {name} cannot be fetched{since}: {reason}"))

@@ -27,7 +27,7 @@ pub(crate) fn save_if_pending(
         return error.into();
     };
     let file = format!("approval-{id}.json");
-    let next_step = next_step.map(|step| format!(". Finally, {step}")).unwrap_or_default();
+    let next_step = next_step.map_or_default(|step| format!(". Finally, {step}"));
     let tip = match save(Path::new(&file), body) {
         Ok(()) => format!(
             "ask an approver to run `strongroom approval approve {id}`. Then run `strongroom \

@@ -146,7 +146,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
                 None => None,
             };
             client.transfer_leader(to.as_ref().map(|node| node.id.0)).await?;
-            let to = to.map(|node| format!(" to {node}")).unwrap_or_default();
+            let to = to.map_or_default(|node| format!(" to {node}"));
             report_success(&format!("transferred the leadership{to}"))
         }
         Command::Promote(change) => change.run(&client()?, NewRole::Voter).await,

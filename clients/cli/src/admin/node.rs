@@ -186,7 +186,7 @@ pub(crate) fn responder(head: &Head) -> NodeLabel {
 /// Formats a node's name, id, address and zone.
 pub(crate) fn describe_node(node: &NodeStatus) -> String {
     let NodeStatus { id, name, address, zone, .. } = node;
-    let zone = zone.as_ref().map(|zone| format!(", zone {zone}")).unwrap_or_default();
+    let zone = zone.as_ref().map_or_default(|zone| format!(", zone {zone}"));
     let address = if node.arbiter { "arbiter" } else { address };
     format!("{name} (id {id}, {address}{zone})")
 }

@@ -19,9 +19,7 @@ pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
         .and(sites::describe(cluster))
         .and(attention::lines(cluster).join("\n"))
         .and(
-            attention::without_zone(&cluster.nodes)
-                .map(|note| facts([("note:", note)]))
-                .unwrap_or_default(),
+            attention::without_zone(&cluster.nodes).map_or_default(|note| facts([("note:", note)])),
         )
         .and_detail(kek::earlier_epochs(cluster))
 }
@@ -121,7 +119,7 @@ fn nodes(nodes: &[NodeStatus]) -> Table {
             [
                 node.id.to_string(),
                 node.name.clone(),
-                or_dash(Some(&node.address).filter(|_| !node.arbiter)),
+                or_dash((!node.arbiter).then_some(&node.address)),
                 or_dash(node.zone.clone()),
                 if node.cordoned { format!("{role} (cordoned)") } else { role },
                 or_dash(node.phase),
@@ -195,7 +193,7 @@ fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
 /// Lists the recipients, and each node's settings if they differ.
 fn backup_targets(backups: &BackupStatus, cluster: &ClusterStatus) -> Option<String> {
     let describe = |wire::BackupTargetNodes { target, nodes }: &wire::BackupTargetNodes| {
-        let server = target.endpoint.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
+        let server = target.endpoint.as_ref().map_or_default(|url| format!(" at {url}"));
         let recipients = target.recipients.join(", ");
         format!("\n{}: {recipients} in {}{server}", node::list(nodes, cluster), target.destination)
     };

@@ -170,5 +170,5 @@ fn suggestion<'a>(given: &str, names: impl Iterator<Item = &'a str>) -> String {
     let nearest =
         names.map(|name| (strsim::osa_distance(&given, &name.to_lowercase()), name)).min();
     let near = nearest.filter(|(distance, _)| *distance <= EDIT_DISTANCE_MAX);
-    near.map(|(_, name)| format!("; did you mean {name:?}?")).unwrap_or_default()
+    near.map_or_default(|(_, name)| format!("; did you mean {name:?}?"))
 }

@@ -69,7 +69,7 @@ pub(crate) fn is_absent(error: &Error) -> bool {
 pub(crate) fn forbidden(error: &Error, scope: Option<&str>) -> Option<String> {
     let right = missing_right(error)?;
     let scope = scope.filter(|_| !right.is_cluster_scoped());
-    let scope = scope.map(|scope| format!("the request was made {scope}. ")).unwrap_or_default();
+    let scope = scope.map_or_default(|scope| format!("the request was made {scope}. "));
     let is_key_scoped = right.levels() == [model_types::ScopeLevel::Key];
     let only = if is_key_scoped && !right.is_exempt_from_policy_only() {
         ", and so does a key that is policy-only"

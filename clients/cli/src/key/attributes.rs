@@ -71,7 +71,7 @@ pub(super) async fn warn_if_replaced(client: &Client, key: &Key) {
     if !key.exportable && key.purpose != Purpose::Raw {
         return;
     }
-    let links = client.key_attributes(&key.name).await.map(|it| it.links).unwrap_or_default();
+    let links = client.key_attributes(&key.name).await.map_or_default(|it| it.links);
     let replacement = links.iter().find(|it| it.kind == LinkKind::Replacement);
     if let Some(id) = replacement.and_then(|it| KeyId::parse_any(&it.key)) {
         notice(format!(
@@ -89,8 +89,7 @@ fn kind_and_key(text: &str) -> Result<(LinkKind, String), String> {
 
 fn page(shown: &KeyAttributes) -> Page {
     let attribute = |it: &Attribute| {
-        let binary =
-            || it.binary.as_ref().map(|bytes| format!("base64:{bytes}")).unwrap_or_default();
+        let binary = || it.binary.as_ref().map_or_default(|bytes| format!("base64:{bytes}"));
         [it.name.clone(), it.value.clone().unwrap_or_else(binary)]
     };
     let link = |it: &Link| [format!("Link ({})", it.kind), it.key.clone()];

@@ -83,9 +83,9 @@ impl Destroy {
 }
 
 fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
-    let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
+    let used = last_used_at.map_or_default(|at| format!(" It was last used at {at}."));
     if key.link.is_some() {
-        let version = version.map(|number| format!("version {number} of ")).unwrap_or_default();
+        let version = version.map_or_default(|number| format!("version {number} of "));
         return format!(
             "Destroying {version}{} only unlinks it: the private key stays in its signing token.{used} Unlink it?",
             key.name

@@ -61,8 +61,7 @@ impl Compromise {
 
 /// Asks for confirmation of an irreversible state change, but only on a terminal.
 fn confirm_irreversible(target: &KeySelector, state: &str, yes: bool) -> Result<(), CliError> {
-    let version_prefix =
-        target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
+    let version_prefix = target.version.map_or_default(|version| format!("version {version} of "));
     let question = format!(
         "Once {state}, {version_prefix}{} never encrypts or signs again, and this is final. Continue?",
         target.name

@@ -183,13 +183,13 @@ fn destroyed_at(key: &Key) -> Option<Time> {
 }
 
 fn rotation(Rotation { period, next_at, jitter, retire_after }: Rotation) -> String {
-    let jitter = jitter.map(|jitter| format!(", jitter {jitter}")).unwrap_or_default();
-    let retire = retire_after.map(|after| format!(", retire after {after}")).unwrap_or_default();
+    let jitter = jitter.map_or_default(|jitter| format!(", jitter {jitter}"));
+    let retire = retire_after.map_or_default(|after| format!(", retire after {after}"));
     format!("every {period}, next {next_at}{jitter}{retire}")
 }
 
 fn compromise(Compromise { at, occurred_at, reason }: &Compromise) -> String {
-    let since = occurred_at.map(|since| format!(", since {since}")).unwrap_or_default();
+    let since = occurred_at.map_or_default(|since| format!(", since {since}"));
     format!("reported {at}{since}: {reason}")
 }
 

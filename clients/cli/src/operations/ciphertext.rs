@@ -189,7 +189,7 @@ fn summarize_failures(failed: Vec<(usize, Problem)>) -> Option<Problem> {
     let more = failed.len().saturating_sub(MAX_LISTED_LINES);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let (_, first) = failed.into_iter().next()?;
-    let reason = first.detail.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+    let reason = first.detail.as_ref().map_or_default(|reason| format!(": {reason}"));
     Some(
         first.detail(format!(
             "nothing is printed, because of line {}{more}{reason}",

@@ -29,7 +29,7 @@ impl Cluster {
     /// Lists all keys, or those with a label, which is written as `name:value`.
     pub(crate) fn keys(&self, label: Option<&str>) -> Result<Vec<Key>> {
         let encoded = label.map(|label| utf8_percent_encode(label, NON_ALPHANUMERIC));
-        let filter = encoded.map(|label| format!("&label={label}")).unwrap_or_default();
+        let filter = encoded.map_or_default(|label| format!("&label={label}"));
         self.read_all("keys", &filter, |page: Keys| (page.keys, page.next_page_token))
     }
 

@@ -65,7 +65,7 @@ impl Search<'_> {
         chains.retain(|(_, chain)| !chain.is_empty());
         for chains in chains.chunk_by(|(one, _), (other, _)| one.key == other.key) {
             let stored = if_visible(self.cluster.attributes(chains[0].0.key))?;
-            let stored = stored.map(|stored| stored.attributes).unwrap_or_default();
+            let stored = stored.map_or_default(|stored| stored.attributes);
             for (version, chain) in chains {
                 for (position, found) in chain.iter().enumerate() {
                     let annotation =

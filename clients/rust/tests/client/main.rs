@@ -5,7 +5,6 @@ mod proxy;
 mod renewal;
 mod spread;
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -89,7 +88,7 @@ impl MockNode {
         let script = script.to_vec();
         let record = recorded.clone();
         let task = tokio::spawn(async move {
-            for connection in 0.. {
+            for connection in 0..=usize::MAX {
                 let (tcp, _) = listener.accept().await.unwrap();
                 let acceptor = acceptor.clone();
                 let script = script.clone();
@@ -174,10 +173,7 @@ async fn handle_request(
         }
         MockReply::InvalidJson => json(200, "<html>".to_owned()),
         MockReply::HangUp | MockReply::GoAway(_) => Err(std::io::Error::other("hangs up")),
-        MockReply::Hang => {
-            std::future::pending::<Infallible>().await;
-            unreachable!("pending never ends")
-        }
+        MockReply::Hang => std::future::pending().await,
     }
 }
 

@@ -74,7 +74,7 @@ impl FileKey {
     /// Encrypts `contents` and returns the bytes of the complete token file.
     pub(super) fn seal(&self, contents: &TokenContents) -> io::Result<Vec<u8>> {
         // The size is computed first, because a buffer that grows leaves copies of keys in memory.
-        let size = postcard::experimental::serialized_size(contents).map_err(io::Error::other)?;
+        let size = postcard::serialized_size(contents).map_err(io::Error::other)?;
         let mut plaintext = Zeroizing::new(vec![0; size]);
         postcard::to_slice(contents, &mut plaintext).map_err(io::Error::other)?;
 

@@ -121,7 +121,7 @@ impl CallError {
 
 /// Encodes a message after its length, which has four bytes in big-endian order.
 pub fn frame<T: Serialize>(message: &T) -> std::io::Result<Vec<u8>> {
-    let body = postcard::to_stdvec(message).map_err(std::io::Error::other)?;
+    let body = postcard::to_vec(message).map_err(std::io::Error::other)?;
     let length = u32::try_from(body.len()).map_err(std::io::Error::other)?;
     Ok([&length.to_be_bytes(), &body[..]].concat())
 }

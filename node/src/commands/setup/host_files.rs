@@ -285,7 +285,7 @@ pub(super) fn restore_script(
         }
         None => settings.text("backup.folder").unwrap_or_default().to_owned(),
     };
-    let cluster = lost_cluster.map(|id| id.to_string()).unwrap_or_default();
+    let cluster = lost_cluster.map_or_default(|id| id.to_string());
     let setting = |key| settings.text(key).unwrap_or_default();
     let variables = [
         ("source", &*source),

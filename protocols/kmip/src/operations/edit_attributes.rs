@@ -171,7 +171,7 @@ impl AttributeEdit {
                     .because(format!("{} has several values: name the current one", self.name)));
             }
             OldValue::Only(false) => Some(0),
-            OldValue::Only(true) | OldValue::All => Some(0).filter(|_| !values.is_empty()),
+            OldValue::Only(true) | OldValue::All => (!values.is_empty()).then_some(0),
             OldValue::At(index) => indexes.iter().position(|candidate| candidate == index),
             OldValue::Equal(current) => position(current),
         };

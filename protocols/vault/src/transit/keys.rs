@@ -95,7 +95,7 @@ async fn add_derived_public_keys(
         for (entry, result) in batch.iter_mut().zip(results) {
             let public =
                 result.ok().and_then(|done| PublicKey::from_spki(key.algorithm, &done.public_key));
-            entry.public_key = public.map(|public| public.raw().to_vec()).unwrap_or_default();
+            entry.public_key = public.map_or_default(|public| public.raw().to_vec());
         }
     }
     Ok(())
@@ -222,7 +222,7 @@ pub(crate) async fn trim(call: &Call<'_>) -> HandlerResult {
 /// Describes a key after a change. The change has succeeded, so failing to read the versions, for
 /// which the caller may lack the permission, only leaves them out.
 async fn changed(call: &Call<'_>, key: Key) -> HandlerResult {
-    let mut versions = show(call, &key.name).await.map(|shown| shown.versions).unwrap_or_default();
+    let mut versions = show(call, &key.name).await.map_or_default(|shown| shown.versions);
     versions.retain(|entry| entry.version <= key.latest());
     let is_late = versions.iter().any(|entry| entry.awaits_backup);
     let reply = Reply::data(describe(&TransitKey { key, versions }));

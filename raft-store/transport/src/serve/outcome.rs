@@ -19,5 +19,5 @@ pub(super) async fn outcome(
 }
 
 pub(super) fn rejection_frame(rejection: &PeerRejection) -> (FrameKind, Bytes) {
-    (FrameKind::Rejection, postcard::to_stdvec(rejection).expect("strings encode").into())
+    (FrameKind::Rejection, postcard::to_vec(rejection).expect("strings encode").into())
 }

@@ -276,7 +276,7 @@ pub(super) async fn stalled_server(
             let mut writer = FrameWriter::new(tls);
             if welcome {
                 let limits = Welcome { frame_bytes_max: 16 << 20, calls_max: 8 };
-                let limits = postcard::to_stdvec(&limits).unwrap();
+                let limits = postcard::to_vec(&limits).unwrap();
                 writer.write_frame(0, FrameKind::Welcome, &limits).await.unwrap();
                 writer.flush().await.unwrap();
             }

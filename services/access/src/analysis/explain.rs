@@ -249,9 +249,7 @@ pub(crate) fn last_groups(
     authz: &AuthorizationContext<'_>,
     principal: &Principal,
 ) -> Result<Vec<String>, Error> {
-    Ok(view::group_observation(authz, principal)?
-        .map(|observation| observation.groups)
-        .unwrap_or_default())
+    Ok(view::group_observation(authz, principal)?.map_or_default(|observation| observation.groups))
 }
 
 fn group(principal: &Principal, text: &str) -> Result<String, Error> {

@@ -45,9 +45,8 @@ impl AccessService {
         let ttl = validate::span("ttl", None, ttl, TTL_MAX)?;
         let RecoveryParameters { cluster, pinned: trust_root, number } = self.next_recovery()?;
         let now = self.local.now().max(self.local.read(|view| view::now(view))?);
-        let signed = trust::decode::<SettingsStatement>(&consent.statement)
-            .map(|it| it.allows)
-            .unwrap_or_default();
+        let signed =
+            trust::decode::<SettingsStatement>(&consent.statement).map_or_default(|it| it.allows);
         let name = if let [SafeguardOverride::Administrator { name, .. }] = &signed[..] {
             Some(name)
         } else {

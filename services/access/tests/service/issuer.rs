@@ -45,8 +45,7 @@ impl<'n> TestIssuer<'n> {
             "groups": {"claim": "groups"}, "mfa": {"amr": ["mfa"]},
         });
         let mut body = merged(body, changes.clone());
-        let options =
-            body.as_object_mut().unwrap().remove("options").map(parse).unwrap_or_default();
+        let options = body.as_object_mut().unwrap().remove("options").map_or_default(parse);
         let params = parse(body);
         Ok(self
             .node

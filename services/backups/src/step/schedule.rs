@@ -174,7 +174,7 @@ impl Schedule {
         }
         let previous = self.round.take();
         let backoff = Backoff::after(previous.as_ref().map(|round| round.backoff), now, now);
-        let mut tried = previous.map(|round| round.tried).unwrap_or_default();
+        let mut tried = previous.map_or_default(|round| round.tried);
         tried.retain(|node| *node != best.node);
         tried.push(best.node);
         self.round = Some(Round { key, tried, active_at: now, backoff });

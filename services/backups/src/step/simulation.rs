@@ -214,9 +214,8 @@ fn check_backoff(world: &mut World) {
 fn end_faults(world: &mut World) -> Option<usize> {
     let size = world.nodes.len();
     let one = world.pick(size);
-    let broken = Some(one).filter(|_| {
-        size > 1 && FAULTS[..4].iter().any(|fault| world.nodes[one].fault == Some(*fault))
-    });
+    let has_fault = FAULTS[..4].iter().any(|fault| world.nodes[one].fault == Some(*fault));
+    let broken = (size > 1 && has_fault).then_some(one);
     world.clock_offset = 0;
     for number in 0..size {
         world.start(number);

@@ -125,9 +125,8 @@ impl OperatorRotation {
                 Ok((view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?.id, view.now()))
             })
             .await?;
-        let signed = trust::decode::<SettingsStatement>(&consent.statement)
-            .map(|it| it.allows)
-            .unwrap_or_default();
+        let signed =
+            trust::decode::<SettingsStatement>(&consent.statement).map_or_default(|it| it.allows);
         let [SafeguardOverride::OperatorNames(names)] = &signed[..] else {
             return Err(Error::invalid_field(
                 "statement",

@@ -50,7 +50,7 @@ impl TestCluster {
             .unwrap()
             .value;
         let result = views.into_iter().find(|view| view.statement.id.0 == kit.id());
-        result.map(|view| view.escrow).unwrap_or_default()
+        result.map_or_default(|view| view.escrow)
     }
 }
 

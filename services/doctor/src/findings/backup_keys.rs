@@ -13,7 +13,7 @@ pub(super) fn differing_targets(facts: &Facts) -> Option<Finding> {
     let describe = |(target, nodes): &(BackupTarget, Vec<NodeId>)| {
         let members = facts.members.iter().filter(|member| nodes.contains(&member.id));
         let names: Vec<_> = members.map(|member| member.name.as_str()).collect();
-        let server = target.endpoint.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
+        let server = target.endpoint.as_ref().map_or_default(|url| format!(" at {url}"));
         let recipients: Vec<_> = target.recipients.iter().map(String::as_str).collect();
         format!(
             "{} in {}{server} for {}",

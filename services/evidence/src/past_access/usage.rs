@@ -300,7 +300,7 @@ impl<'a> UsageScan<'a> {
             else {
                 continue;
             };
-            let only = Some(&first.period).filter(|_| candidates.len() == 1);
+            let only = (candidates.len() == 1).then_some(&first.period);
             let period = AccessPeriod {
                 principal,
                 name: None,

@@ -69,7 +69,7 @@ impl Drills {
         let cluster = view::cluster(records)?;
         let last = view::last_drill(records)?;
         let newest = backups.and_then(|backups| backups.last);
-        let mut groups = backups.map(|backups| backups.targets.clone()).unwrap_or_default();
+        let mut groups = backups.map_or_default(|backups| backups.targets.clone());
         groups.sort_by_key(|(_, nodes)| newest.is_none_or(|(node, _)| !nodes.contains(&node)));
         let mut has_read_newest = None;
         if let Some(Drill { result, .. }) = &last

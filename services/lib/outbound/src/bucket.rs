@@ -223,7 +223,7 @@ impl Bucket {
     }
 
     fn encryption_headers(&self) -> Vec<(&'static str, &str)> {
-        self.encryption.as_ref().map(ServerSideEncryption::headers).unwrap_or_default()
+        self.encryption.as_ref().map_or_default(ServerSideEncryption::headers)
     }
 
     /// Requires an entity tag, because a web server at a wrong endpoint may accept any request.

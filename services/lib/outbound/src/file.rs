@@ -117,9 +117,9 @@ impl LogFile {
 /// Appends `lines`, first terminating any partial line left by a crash. A failed write is rolled
 /// back.
 fn write_lines(mut file: &File, size: u64, lines: &str) -> io::Result<()> {
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     file.read_at(&mut last, size.saturating_sub(1))?;
-    if last != [b'\n'] {
+    if last != *b"\n" {
         file.write_all(b"\n")?;
     }
     file.write_all(lines.as_bytes())

@@ -159,7 +159,7 @@ fn transfer_time(bytes: usize) -> Duration {
 
 /// hyper's own message is often only "connection error".
 pub(crate) fn with_cause(error: &dyn std::error::Error) -> io::Error {
-    let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+    let cause = error.source().map_or_default(|cause| format!(": {cause}"));
     io::Error::other(format!("{error}{cause}"))
 }
 

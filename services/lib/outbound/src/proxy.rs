@@ -59,7 +59,7 @@ impl Proxy {
         let exceptions: Vec<_> = self.exceptions.iter().map(|entry| entry.0.as_str()).collect();
         // `Matcher` needs a proxy address, but only its `NO_PROXY` rules are used, so this one is a
         // placeholder.
-        let matcher = Matcher::builder().all("proxy").no(exceptions.join(",")).build();
+        let matcher = Matcher::builder().all("proxy").no(exceptions.join(",")).build_lossy();
         let target = format!("https://{}", authority(host, 443)).parse().ok();
         target.is_none_or(|target| matcher.intercept(&target).is_some())
     }

@@ -86,7 +86,7 @@ impl SealConfig {
             SealService::Vault(login) => login.namespace.as_deref().unwrap_or_default(),
             SealService::Gcp(_) | SealService::Azure(_) => "",
         };
-        let endpoint = self.endpoint.as_ref().map(ToString::to_string).unwrap_or_default();
+        let endpoint = self.endpoint.as_ref().map_or_default(ToString::to_string);
         format!("{} {endpoint} {scope}", self.kind())
     }
 

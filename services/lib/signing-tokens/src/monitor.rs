@@ -53,7 +53,7 @@ impl SigningTokens {
         let keep_open =
             join_all(tokens.values().map(|token| token.run(&helper, &**members, local)));
         let keep_reporting = async {
-            for scan in 0_usize.. {
+            for scan in 0..=usize::MAX {
                 let linked = local.is_leader().then(|| view::linked_versions(&local.brief_reads()));
                 let linked = linked.and_then(Result::ok).unwrap_or_default();
                 let unconfigured = self.unconfigured_tokens(&linked).await;

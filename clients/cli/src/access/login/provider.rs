@@ -40,7 +40,7 @@ pub(super) struct OAuthError {
 
 impl From<OAuthError> for CliError {
     fn from(OAuthError { error, error_description }: OAuthError) -> Self {
-        let reason = error_description.map(|reason| format!(": {reason}")).unwrap_or_default();
+        let reason = error_description.map_or_default(|reason| format!(": {reason}"));
         let is_about_client = error.ends_with("_client") || reason.contains("client_secret");
         let advice = if is_about_client {
             " (if its client has a secret, pass --client-secret)"

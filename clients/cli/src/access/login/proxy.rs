@@ -46,7 +46,7 @@ fn is_exempt(target: &Uri, no_proxy: &str) -> bool {
     let entries: Vec<_> =
         no_proxy.split([',', ' ']).map(|entry| for_matcher(entry, port)).collect();
     // The matcher only decides whether a proxy is used, so any address serves.
-    Matcher::builder().all("proxy").no(entries.join(",")).build().intercept(target).is_none()
+    Matcher::builder().all("proxy").no(entries.join(",")).build_lossy().intercept(target).is_none()
 }
 
 /// Rewrites the forms of a `NO_PROXY` entry that the matcher lacks: a port, brackets, `*.domain`,

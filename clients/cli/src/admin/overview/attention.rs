@@ -77,7 +77,7 @@ fn node_problems(node: &NodeStatus) -> Vec<String> {
     if node.phase.is_none() {
         let last_contact = node.last_contact.map(|at| format!(" (last contact at {at})"));
         let last_contact = last_contact.unwrap_or_default();
-        let cause = node.no_answer.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+        let cause = node.no_answer.as_ref().map_or_default(|cause| format!(": {cause}"));
         lines.push(format!("does not answer{last_contact}{cause}"));
     }
     if let Some(hsm) = node.hsm.as_ref().filter(|hsm| hsm.state != HsmState::Healthy) {

@@ -61,7 +61,7 @@ impl Model {
                 continue;
             }
             text = text.replace("policy = []\n", "");
-            let key = key.map(|key| format!("key = '{key}'")).unwrap_or_default();
+            let key = key.map_or_default(|key| format!("key = '{key}'"));
             let statements: String = rules.iter().map(|rule| statement(*rule)).collect();
             writeln!(entries, "[[policy]]\nid = 'p{id}'\n{key}\ntext = '''{statements}'''")
                 .unwrap();
@@ -108,7 +108,7 @@ fn allowed(state: &ClusterState) -> BTreeSet<(&'static str, &'static str)> {
 fn perform(state: &mut ClusterState, step: &Step<'_>) {
     let old = state.objects.remove(&step.id);
     assert_eq!(old.is_none(), step.action == StepAction::Create, "{}", step_title(step));
-    let mut stored = old.map(|old| old.fields).unwrap_or_default();
+    let mut stored = old.map_or_default(|old| old.fields);
     for change in &step.changes {
         assert_eq!(
             fields::get(&stored, &change.path).as_str().unwrap_or_default(),

@@ -195,7 +195,7 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
     let counts = ["reencrypted", "current", "skipped_files"].map(|name| report[name].as_u64());
     assert_eq!((counts, &report["left"], code), ([3, 1, 3].map(Some), &json!([]), 0));
     assert_eq!(fixture.batches.take(), [2, 1]);
-    assert!(fixture.read_envelope("below/large", "a", b"") == (PRIMARY, large));
+    assert_eq!(fixture.read_envelope("below/large", "a", b""), (PRIMARY, large));
     assert_eq!(fixture.read_envelope("empty", "b", b""), (PRIMARY, Vec::new()));
     assert_eq!(fs::metadata(fixture.path("small")).unwrap().mode() & 0o777, 0o440);
     assert_eq!(fixture.run("").0["current"], 4);

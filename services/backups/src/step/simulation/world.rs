@@ -426,7 +426,7 @@ impl World {
     /// Applies a report as the state machine does.
     fn apply(&mut self, report: &ChainReport) {
         self.commit();
-        let current = self.state.chain.as_ref().map(|chain| chain.head).unwrap_or_default();
+        let current = self.state.chain.as_ref().map_or_default(|chain| chain.head);
         let Some(progress) = &mut self.state.progress else { return };
         let mut add_chain = |chain: &ChainRecord, is_confirmed: bool| {
             let is_new = chain.base_index > current.base_index

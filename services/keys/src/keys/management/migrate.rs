@@ -243,7 +243,7 @@ impl MigratedKey {
                 uses_xchacha: self.uses_xchacha,
             }),
             allows_rotation: self.allows_rotation,
-            ..existing.map(|key| key.lifecycle.transit).unwrap_or_default()
+            ..existing.map_or_default(|key| key.lifecycle.transit)
         }
     }
 

@@ -154,7 +154,7 @@ impl KeyService {
                     }
                     let public = shows_public
                         .then(|| super::public::public(&key, &stored, authz.now()).ok());
-                    let public_key = public.flatten().map(|it| it.raw).unwrap_or_default();
+                    let public_key = public.flatten().map_or_default(|it| it.raw);
                     versions.push(TransitVersion {
                         version: stored.version,
                         created_at: stored.created_at,

@@ -230,8 +230,7 @@ impl OperationItem for SignItem {
             });
             // The public key of a context is not stored, so only signing and verifying reveal it.
             let public = usable.key.traits.is_derived().then(|| key.public()).transpose();
-            let public_key =
-                public.map_err(check::crypto_error)?.map(|it| it.spki()).unwrap_or_default();
+            let public_key = public.map_err(check::crypto_error)?.map_or_default(|it| it.spki());
             Ok(OperationOutput {
                 scheme: Some(scheme),
                 public_key,
