@@ -21,6 +21,7 @@ import yaml
 
 import apply_job
 import laws
+import pin_secret
 import schemas
 import sites
 from installations import (
@@ -75,6 +76,7 @@ def problems() -> Iterator[str]:
     yield from of_installations()
     yield from of_refusals()
     yield from of_secrets()
+    yield from pin_secret.problems(render_with_oldest_values)
     yield from of_upgrades()
     yield from of_default_image()
     yield from of_image_upgrades()
@@ -177,7 +179,7 @@ def of_secrets() -> Iterator[str]:
         yield "two clusters share a bootstrap secret"
     if bootstrap(render({"replicas": 5}, there=first.objects)):
         yield "an upgrade renders the bootstrap secret, so a rollback would restore it"
-    rest = [one for one in first.objects if one["kind"] != "Secret"]
+    rest = [one for one in first.objects if one["metadata"]["name"] != "demo-strongroom-bootstrap"]
     (new,) = [one for one in render({}, there=rest).objects if one["kind"] == "Secret"]
     if not new.get("immutable") or "pre-upgrade" not in new["metadata"]["annotations"].get("helm.sh/hook", ""):
         yield "a rollback can undo the replacement of the bootstrap secret"
@@ -190,7 +192,7 @@ def of_secrets() -> Iterator[str]:
 
 
 def bootstrap(release: Release) -> Any:
-    made = [one["data"]["secret"] for one in release.objects if one["kind"] == "Secret" and "data" in one]
+    made = [one["data"]["secret"] for one in release.objects if one["kind"] == "Secret" and "secret" in one["data"]]
     return made[0] if made else None
 
 

@@ -18,6 +18,7 @@ Object = dict[str, Any]
 KINDS = [
     ("v1", "ConfigMap", "configmaps", True),
     ("v1", "Namespace", "namespaces", False),
+    ("v1", "PersistentVolumeClaim", "persistentvolumeclaims", True),
     ("v1", "Secret", "secrets", True),
     ("apps/v1", "StatefulSet", "statefulsets", True),
 ]

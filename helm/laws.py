@@ -168,10 +168,10 @@ def of_budget(budgets: list[Object], replicas: int) -> Iterator[str]:
 
 def of_secrets(secrets: list[Object]) -> Iterator[str]:
     for secret in secrets:
-        if secret["data"].keys() != {"secret"}:
+        if secret["data"].keys() not in ({"secret"}, {"pin"}):
             yield f"the chart makes a secret of {sorted(secret['data'])}"
         if secret["metadata"]["annotations"]["helm.sh/resource-policy"] != "keep":
-            yield "the bootstrap secret goes with the release"
+            yield f"the Secret {secret['metadata']['name']} is deleted with the release"
 
 
 def of_configurations(files: dict[str, str], stateful: Object, replicas: int) -> Iterator[str]:

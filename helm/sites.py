@@ -33,10 +33,11 @@ def addresses() -> Iterator[str]:
 
 def secrets() -> Iterator[str]:
     """Only the first release creates or mounts the bootstrap secret, and an arbiter gets no PIN."""
+    pin = f"{NAME}-generated-pin"
     for values, created, mounted in (
-        (FIRST_SITE, {f"{NAME}-bootstrap"}, {f"{NAME}-bootstrap", "strongroom-pin"}),
-        (JOINING_SITE | {"bootstrap": {"secretName": "earlier"}}, set(), {f"{NAME}-join", "strongroom-pin"}),
-        (STANDBYS, set(), {"token", "strongroom-pin"}),
+        (FIRST_SITE, {f"{NAME}-bootstrap", pin}, {f"{NAME}-bootstrap", "strongroom-pin", pin}),
+        (JOINING_SITE | {"bootstrap": {"secretName": "earlier"}}, {pin}, {f"{NAME}-join", "strongroom-pin", pin}),
+        (STANDBYS, {pin}, {"token", "strongroom-pin", pin}),
         (ARBITER, set(), {f"{NAME}-join"}),
     ):
         objects = installed(values)

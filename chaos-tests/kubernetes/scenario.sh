@@ -10,6 +10,7 @@ upgrade_with() { in_namespace helm upgrade strongroom "$CHART" --reuse-values "$
 await_rollout() { in_namespace kubectl rollout status statefulset/strongroom --timeout 10m >/dev/null; }
 helm_test() { in_namespace helm test strongroom >/dev/null; }
 bootstrap_secret() { in_namespace kubectl get secret strongroom-bootstrap --output 'jsonpath={.data.secret}'; }
+generated_pin() { in_namespace kubectl get secret strongroom-generated-pin --output 'jsonpath={.data.pin}' | base64 -d; }
 status_is() { inside 'strongroom -o json cluster status' | tee status.json | jq --exit-status "$1" >/dev/null; }
 
 decrypts() {
@@ -51,10 +52,23 @@ uninstall() {
     in_namespace helm uninstall strongroom --cascade foreground --wait=legacy >/dev/null
 }
 
+# Backs up, loses, restores and changes the PIN of a release with one pod. A later `strongroom-pin` must have no effect.
 set_pin() {
+    [ ! -e volume1/pin ] || fail "the PIN is on the volume"
     eval "$(notes '/^BEFORE REAL USE/,$')"
+    in_namespace kubectl delete secret strongroom-generated-pin
+    fails_with 'strongroom-generated-pin is missing' upgrade_with
+    in_namespace kubectl create secret generic strongroom-generated-pin --from-file pin=strongroom-generated-pin
+    in_namespace kubectl create secret generic strongroom-pin --from-literal pin=opens-no-token
+    eval "$(sed -n '/^To \[change the PIN/,/rollout restart/p' "$CHART/README.md" |
+        sed "1,/^\`\`\`sh/d; s/-n kms/&$installs/; s/in 0 1 2/in 0/")"
     await_rollout
     decrypts
+    [ ! -e volume1/pin ] || fail "the old PIN is left on the volume"
+    generated_pin >new-pin
+    cp -R volume1 copy
+    open_token copy/token new-pin >/dev/null
+    fails_with 'the PIN is wrong' open_token copy/token strongroom-generated-pin
 }
 
 upgrade() {

@@ -137,6 +137,8 @@ change_the_seal() {
 
 seal_the_release() {
     cp -R volume1 snapshot
+    [ ! -e snapshot/pin ] || fail "the PIN is on the volume"
+    generated_pin >old-pin
     trust_vault "kms$installs"
     upgrade_with --values <(seal_values first)
     await_rollout
@@ -149,7 +151,7 @@ seal_the_release() {
     helm_test
     decrypts
     only_vault_opens_a_copy
-    fails_with 'the PIN is wrong' open_token copy/sealed-token snapshot/pin
-    open_token snapshot/token snapshot/pin >old-key.pem
+    fails_with 'the PIN is wrong' open_token copy/sealed-token old-pin
+    open_token snapshot/token old-pin >old-key.pem
     if cmp --silent old-key.pem sealed-key.pem; then fail "the snapshot has the key that receives new KEKs"; fi
 }

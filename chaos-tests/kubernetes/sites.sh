@@ -111,8 +111,8 @@ join_sites() {
     eventually status '[.nodes[].warnings[]? | select(test("certificate|advertise"))] == []'
     for site in west third far; do
         helm_test "$site"
-        [ "$(at "$site" kubectl get secrets --field-selector type=Opaque --output name)" = "secret/$site-join" ] ||
-            fail "$site has a Secret other than its join token"
+        [ "$(at "$site" kubectl get secrets --field-selector "type=Opaque,metadata.name!=$site-generated-pin" \
+            --output name)" = "secret/$site-join" ] || fail "$site has a Secret other than its join token and its PIN"
     done
     STRONGROOM_ADDR=$FAR_API decrypts first
 }

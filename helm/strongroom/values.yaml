@@ -113,10 +113,12 @@ hsm:
   # A second seal, whose credentials the pods mount but do not use, so that you can switch without a restart.
   inactiveSeal: {}
   pinSecret:
-    # An existing Secret with the HSM PIN; the chart never creates it. If the Secret is missing, a node with
-    # the embedded token stores a generated PIN ON ITS VOLUME, so a copy of the volume reveals every key.
-    # The node switches to the Secret's PIN at the first restart after you create it. With pkcs11, or with a
-    # non-default name here, the pods wait for the Secret.
+    # An existing Secret with the HSM PIN. With pkcs11, or with a non-default name here, the pods wait for it.
+    # Otherwise, if it is missing and there are no volume claims yet, `helm install` generates the Secret
+    # <name>-generated-pin, which then takes precedence over strongroom-pin. BACK IT UP: no token opens without it.
+    # With neither Secret, as with `helm template`, Argo CD or a release from chart 0.5.0, a node stores a PIN
+    # ON ITS VOLUME, so a copy of the volume reveals every key. Such a node switches to this Secret's PIN at the
+    # first restart after you create it. See "The PIN" in README.md.
     name: strongroom-pin
     key: pin
   # For pkcs11: the path of the library (see README.md) and the label of each node's token. `{pod}` expands
@@ -389,7 +391,8 @@ startupSeconds: 300
 maintenance: false
 
 upgrade:
-  # Set to true to go back from `join` to `bootstrap`, or to skip the checks of a change to hsm.seal.
+  # Set to true to go back from `join` to `bootstrap`, to skip the checks of a change to hsm.seal, or to
+  # upgrade while the generated PIN's Secret is missing.
   anyway: false
 
 test:

@@ -3,7 +3,7 @@ What values.schema.json can not say: how values have to fit one another, and the
 reasons at once.
 */}}
 {{- define "strongroom.check" -}}
-{{- $reasons := print (include "strongroom.sites.errors" .) "\n" (include "strongroom.seal.errors" .) "\n" (include "strongroom.apply.errors" .) | splitList "\n" | compact -}}
+{{- $reasons := print (include "strongroom.sites.errors" .) "\n" (include "strongroom.seal.errors" .) "\n" (include "strongroom.apply.errors" .) "\n" (include "strongroom.pin.errors" .) | splitList "\n" | compact -}}
 {{- $values := .Values -}}
 {{- $replicas := int .Values.replicas -}}
 {{- $name := include "strongroom.fullname" . -}}
@@ -121,11 +121,6 @@ reasons at once.
 {{- if and (or .signed .operators) (not .secretName) -}}
 {{- $reasons = append $reasons "bootstrap.secretName must name a Secret that holds the `secret` file from `strongroom operator grant`" -}}
 {{- end -}}
-{{- end -}}
-
-{{- $pin := lookup "v1" "Secret" .Release.Namespace .Values.hsm.pinSecret.name -}}
-{{- if and $pin (not (include "strongroom.arbiter" .)) (not .Values.hsm.protectedAuthentication) (not .Values.hsm.seal) (not (hasKey ($pin.data | default dict) .Values.hsm.pinSecret.key)) -}}
-{{- $reasons = append $reasons (printf "the Secret %s has no key %q (hsm.pinSecret.key)" .Values.hsm.pinSecret.name .Values.hsm.pinSecret.key) -}}
 {{- end -}}
 
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}

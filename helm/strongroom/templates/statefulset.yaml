@@ -230,13 +230,29 @@ spec:
                     - path: zone
                       fieldRef:
                         fieldPath: metadata.labels['topology.kubernetes.io/zone']
-        {{- if $pin }}
+        {{- if include "strongroom.pin.default" . }}
+        # The generated PIN takes the place of the first source's, so a later `strongroom-pin` locks no node out.
+        # With neither, a node stores a PIN on its volume. Both are always listed, because `helm template` cannot
+        # see which one the tokens use.
+        - name: pin
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: {{ .Values.hsm.pinSecret.name }}
+                  optional: true
+                  items:
+                    - key: {{ .Values.hsm.pinSecret.key }}
+                      path: pin
+              # Without `items`, because Kubernetes rejects a path that is listed twice.
+              - secret:
+                  name: {{ include "strongroom.pin.secretName" . }}
+                  optional: {{ empty (include "strongroom.pin.state" .) }}
+        {{- else if $pin }}
         - name: pin
           secret:
             secretName: {{ .Values.hsm.pinSecret.name }}
-            # A node with the embedded token helps itself. A device waits for its PIN, and so does who was
-            # told of another Secret than the usual one.
-            optional: {{ and (eq .Values.hsm.kind "embedded") (eq .Values.hsm.pinSecret.name "strongroom-pin") }}
+            optional: false
             defaultMode: 0440
             items:
               - key: {{ .Values.hsm.pinSecret.key }}
