@@ -127,7 +127,7 @@ def _check_client(vector: Vector) -> None:
     try:
         wrapped, body = split(envelope)
         plaintext = EnvelopeCipher().decrypt(DATA_KEYS[wrapped], body, aad)
-    except (CryptographicFailure, KeyError):
+    except CryptographicFailure, KeyError:
         _expect(vector, "plaintext", None)
     else:
         _expect(vector, "plaintext", plaintext.hex())
@@ -144,7 +144,7 @@ def _check_documented_reader(vectors: list[Vector]) -> None:
         file = b"".join(bytes(part) if isinstance(part, int) else bytes.fromhex(part) for part in vector["file"])
         try:
             digest = hashlib.sha256(b"".join(reader["decrypt"](io.BytesIO(file)))).hexdigest()
-        except (InvalidTag, KeyError, ValueError):
+        except InvalidTag, KeyError, ValueError:
             digest = None
         _expect(vector, "plaintext_sha256", digest)
 

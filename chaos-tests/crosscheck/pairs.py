@@ -79,8 +79,8 @@ def load(algorithm: Algorithm, pkcs8: bytes) -> Pair:
         parts: Any = DerSequence().decode(pkcs8, nr_elements=3)
         seed = DerOctetString().decode(parts[2]).payload
         # PyCryptodome has its KEMs for HPKE, and does not publish their steps. Its version is pinned.
-        hybrid = Hybrid._construct(param_set=Hybrid.ParamSet.MLKEM768_X25519, seed=seed)
-        return Pair(hybrid, DerSequence([parts[1], DerBitString(hybrid._pk).encode()]).encode(), hybrid._pk, seed)
+        hybrid = Hybrid.construct(param_set=Hybrid.ParamSet.MLKEM768_X25519, sk=seed)
+        return Pair(hybrid, DerSequence([parts[1], DerBitString(hybrid.pk).encode()]).encode(), hybrid.pk, seed)
     if algorithm in ML_KEM:
         kem = MLKEM.import_key(pkcs8)
         _expect(algorithm, kem.param_set == ML_KEM[algorithm])

@@ -6,7 +6,7 @@ import hmac
 from dataclasses import replace
 from typing import Any, get_args
 
-import coincurve
+from btclib_libsecp256k1 import dsa as libsecp256k1
 from Crypto.Hash import SHA512
 from Crypto.Signature import eddsa
 from cryptography.exceptions import InvalidSignature
@@ -52,7 +52,8 @@ def low_s(trial: Trial, key: Key) -> None:
         trial.same(f"S of {key.name} is low", s <= order // 2, True)
         high = encode_dss_signature(r, order - s)
         if key.algorithm == "ecdsa-secp256k1":
-            verdicts = [coincurve.PublicKey(pair.raw).verify(it, MESSAGE) for it in (made.signature, high)]
+            digest = hashlib.sha256(MESSAGE).digest()
+            verdicts = [libsecp256k1.verify(digest, pair.raw, signature) for signature in (made.signature, high)]
             trial.same("libsecp256k1 on low and high S", verdicts, [True, False])
     trial.same(f"{key.name} verifies a high S", trial.client.verify(key.name, MESSAGE, signature=high).valid, True)
 
@@ -137,6 +138,6 @@ def _is_valid(pair: Pair, item: Sign, written: bytes) -> bool:
             _prehashed(pair, item).verify(SHA512.new(MESSAGE), signature)
         else:
             pair.private.public_key().verify(signature, MESSAGE, *_arguments(item))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True

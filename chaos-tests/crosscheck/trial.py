@@ -2,12 +2,9 @@
 
 import secrets
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from strongroom import Client, Problem
 from strongroom.models import Algorithm, Origin, Purpose, Scheme
-
-T = TypeVar("T")
 
 MESSAGE = bytes(range(256)) * 3 + b"odd"
 
@@ -50,7 +47,7 @@ class Trial:
         return Key(name, key_id, algorithm, self.client.keys.export(name).key_material)
 
 
-def done(results: list[T | Problem]) -> list[T]:
+def done[T](results: list[T | Problem]) -> list[T]:
     """The results of a batch in which nothing may fail."""
     for result in results:
         if isinstance(result, Problem):

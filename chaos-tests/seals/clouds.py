@@ -69,7 +69,7 @@ def self_signed(site: Site) -> tuple[str, str]:
 
 
 class Handler(BaseHTTPRequestHandler):
-    server: "Cloud"
+    server: Cloud
 
     def do_GET(self) -> None:
         self.do_POST()

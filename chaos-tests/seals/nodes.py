@@ -113,7 +113,7 @@ class Node:
         with (self.home / "log").open("ab") as log:
             self.process = subprocess.Popen([BINARY, "server", *self.config], stdout=log, stderr=log)
 
-    def start(self) -> "Node":
+    def start(self) -> Node:
         """Waits for the reseal that follows each start, so that no call to the service is pending."""
         self.spawn()
         if "[hsm.seal]" in self.config[1].read_text():

@@ -15,7 +15,7 @@ const SOURCE: &str = "chaos-tests/porcupine";
 /// Lints, tests and builds the checker, and returns the path of its executable.
 pub(crate) fn build() -> Outcome<PathBuf> {
     if !on_path("go") {
-        return Err(Failure("Porcupine needs Go 1.24 or later on the path".into()));
+        return Err(Failure("Porcupine needs Go 1.27 or later on the path".into()));
     }
     let unformatted = read(&mut program("gofmt", &["-l", SOURCE]))?;
     if !unformatted.is_empty() {

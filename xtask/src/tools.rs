@@ -149,8 +149,7 @@ pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
 /// Installs a verifier, a witness and parsers for the audit log. Returns the environment variable
 /// that names their interpreter.
 pub(crate) fn audit_python() -> Outcome<(&'static str, PathBuf)> {
-    let requirements = ["chaos-tests/tlog/requirements.txt"];
-    let python = venv_with("venv-tlog", &requirements, &["--ignore-requires-python"])?;
+    let python = venv_of("venv-tlog", &["chaos-tests/tlog/requirements.txt"])?;
     Ok(("STRONGROOM_TLOG_PYTHON", python))
 }
 
@@ -180,10 +179,6 @@ pub(crate) fn kmip_python() -> Outcome<(&'static str, PathBuf)> {
 /// Returns the Python interpreter of a cached virtual environment with exactly these requirements
 /// files installed.
 pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
-    venv_with(name, requirements, &[])
-}
-
-fn venv_with(name: &str, requirements: &[&str], options: &[&str]) -> Outcome<PathBuf> {
     let home = cache()?.join(name);
     let wanted: Vec<String> = requirements
         .iter()
@@ -193,14 +188,8 @@ fn venv_with(name: &str, requirements: &[&str], options: &[&str]) -> Outcome<Pat
     let installed = home.join("requirements.txt");
     if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
         println!("Installing the packages of {} into {}", requirements.join(", "), home.display());
-        make_venv(
-            &home,
-            &requirements
-                .iter()
-                .flat_map(|file| ["-r", file])
-                .chain(options.iter().copied())
-                .collect::<Vec<_>>(),
-        )?;
+        let arguments: Vec<_> = requirements.iter().flat_map(|file| ["-r", file]).collect();
+        make_venv(&home, &arguments)?;
         fs::write(&installed, wanted)?;
     }
     Ok(home.join("bin/python"))
@@ -209,9 +198,8 @@ fn venv_with(name: &str, requirements: &[&str], options: &[&str]) -> Outcome<Pat
 /// Creates a virtual environment with these packages and returns its Python interpreter.
 fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
     let mut make = program("python3", &["-m", "venv", "--clear"]);
-    run(make.arg(home)).map_err(|Failure(why)| {
-        Failure(format!("{why}\nPython 3 with venv is needed (Debian: python3-venv)"))
-    })?;
+    run(make.arg(home))
+        .map_err(|Failure(why)| Failure(format!("{why}\nPython 3.15 with venv is needed")))?;
     let python = home.join("bin/python");
     let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check"];
     run(program(&python, &pip).args(packages))?;
@@ -222,7 +210,7 @@ fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
 /// to them.
 pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
     if !on_path("node") || !on_path("npm") {
-        return Err(Failure("it needs Node.js and npm (Debian and Ubuntu: nodejs npm)".into()));
+        return Err(Failure("it needs Node.js 26 and npm".into()));
     }
     Ok(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?))
 }
@@ -268,7 +256,7 @@ pub(crate) fn jaeger() -> Outcome<PathBuf> {
         return Ok(jaeger);
     }
     if !on_path("go") {
-        return Err(Failure("Jaeger needs Go 1.25 or later on the path".into()));
+        return Err(Failure("Jaeger needs Go 1.27 or later on the path".into()));
     }
     println!("Building Jaeger {JAEGER_VERSION} into {}", home.display());
     fs::create_dir_all(&home)?;

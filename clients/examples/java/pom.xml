@@ -3,6 +3,9 @@
   <groupId>example</groupId>
   <artifactId>example</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>com.fasterxml.jackson.datatype</groupId>
@@ -13,7 +16,7 @@
     <dependency>
       <groupId>jakarta.annotation</groupId>
       <artifactId>jakarta.annotation-api</artifactId>
-      <version>2.1.1</version>
+      <version>3.0.0</version>
     </dependency>
   </dependencies>
 </project>

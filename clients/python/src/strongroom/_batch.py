@@ -2,14 +2,11 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from ._encoding import decode, encode
 from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign
 from .problems import Problem, TooLarge, UnexpectedAnswer
-
-T = TypeVar("T")
-Item = TypeVar("Item", Encrypt, Decrypt, Reencrypt, Sign, MakeMac)
 
 ITEMS_MAX = 1000
 MIB = 1024 * 1024
@@ -21,7 +18,9 @@ PLACE = re.compile(r"`batch\[([0-9]+)\]")
 """How the detail of a problem names an item, counted from the start of its request."""
 
 
-def items_of(kind: type[Item], given: Iterable[Item | bytes]) -> list[Item]:
+def items_of[Item: (Encrypt, Decrypt, Reencrypt, Sign, MakeMac)](
+    kind: type[Item], given: Iterable[Item | bytes]
+) -> list[Item]:
     """The items of a batch, where bytes stand for an item without options."""
     items = []
     for at, item in enumerate(given):
@@ -48,7 +47,7 @@ def split(items: Iterable[object], body_max: int) -> Iterator[list[bytes]]:
         yield part
 
 
-def results_of(kind: type[T], document: object, count: int, first: int) -> list[T | Problem]:
+def results_of[T](kind: type[T], document: object, count: int, first: int) -> list[T | Problem]:
     """The results of a part, in its order. `first` is the place of its first item in the whole batch."""
     results = decode(dict[str, Any], document).get("results")
     if not isinstance(results, list) or len(results) != count:

@@ -9,11 +9,9 @@ import types
 from collections.abc import Mapping
 from dataclasses import MISSING, fields, is_dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from .problems import UnexpectedAnswer
-
-T = TypeVar("T")
 
 MILLISECOND = timedelta(milliseconds=1)
 UNITS = {
@@ -55,7 +53,7 @@ def encode(body: object) -> bytes:
     return json.dumps(_plain(body), separators=(",", ":"), allow_nan=False).encode()
 
 
-def without_none(values: Mapping[str, T | None]) -> dict[str, T]:
+def without_none[T](values: Mapping[str, T | None]) -> dict[str, T]:
     """Only what was given."""
     return {name: value for name, value in values.items() if value is not None}
 
@@ -94,7 +92,7 @@ def _time(value: timedelta | datetime) -> str:
     return value.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def decode(kind: type[T], document: object) -> T:
+def decode[T](kind: type[T], document: object) -> T:
     """A JSON document as `kind`. Fields that `kind` does not have are ignored. No error contains a value."""
     typed: T = _typed(kind, document, getattr(kind, "__name__", "answer"))
     return typed
@@ -143,7 +141,7 @@ def _fields(kind: type, value: dict[str, Any], place: str) -> Any:
 def _bytes(text: str) -> bytes | None:
     try:
         return base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
 
 

@@ -3,9 +3,7 @@
 import os
 from asyncio import AbstractEventLoop
 from collections.abc import Callable
-from typing import Generic, NoReturn, TypeVar
-
-T = TypeVar("T")
+from typing import NoReturn
 
 # The process id alone is not enough, because a descendant can get the id of an ancestor that has exited.
 # The hook alone is not enough, because servers that fork from C may not run it.
@@ -14,7 +12,7 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=lambda: _forks.append(None))
 
 
-class ProcessLocal(Generic[T]):
+class ProcessLocal[T]:
     """One value for each process and event loop, created on first use.
 
     A child keeps its parent's values but never touches them: closing an inherited connection could shut it down for

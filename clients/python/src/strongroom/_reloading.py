@@ -6,17 +6,15 @@ import stat
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from .problems import ConfigurationError
 
-T = TypeVar("T")
 Fingerprint = list[tuple[int, int, int, int]]
 
 RETRY_SECONDS = 5.0
 
 
-class Reloading(Generic[T]):
+class Reloading[T]:
     """Loads a value now, and again whenever one of its files has changed.
 
     A renewal is not atomic: a file may be missing, half written or newer than its key. The last good value stays in
@@ -47,7 +45,7 @@ class Reloading(Generic[T]):
         """`None` if a file is missing, or is a pipe, which can be read only once."""
         try:
             found = [file.stat() for file in self._files]
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         if not all(stat.S_ISREG(it.st_mode) for it in found):
             return None

@@ -63,7 +63,7 @@ class Done:
 
 
 Outcome = Answer | Failure
-Steps = Generator[Attempt | Pause | Done, Outcome | None, None]
+Steps = Generator[Attempt | Pause | Done, Outcome | None]
 
 
 def search(

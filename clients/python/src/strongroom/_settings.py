@@ -54,7 +54,7 @@ class Settings:
         *,
         client_cert: File | None = None,
         client_key: File | None = None,
-    ) -> "Settings":
+    ) -> Settings:
         """The settings, where an argument that is `None` stands for its variable."""
         if addresses is None:
             addresses = environment.get("STRONGROOM_ADDR") or LOCAL
@@ -196,7 +196,7 @@ def address(text: str) -> str:
         host, port = parts.hostname, PORT if parts.port is None else parts.port
         # Both would fail when the client connects.
         _ = (host or "").encode("idna"), httpx.URL(f"https://{rest}").host
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         raise wrong("it is malformed") from None
     if not host or not host.isascii() or any(letter.isspace() for letter in rest):
         raise wrong("it has no valid host")

@@ -72,7 +72,7 @@ class Sealed:
             answer.sealed, info, answer.key, answer.version, ciphertext, None, answer.public_key, answer.compromised
         )
 
-    def open(self, private_key: "PrivateKey") -> bytes:
+    def open(self, private_key: PrivateKey) -> bytes:
         """The secret itself. Needs `cryptography`, which the extra `sealed` installs."""
         suite = _suite(KEMS.get(type(private_key).__name__, "X25519"))
         from cryptography.exceptions import InvalidTag  # noqa: PLC0415
@@ -93,7 +93,7 @@ def seal(parameters: ImportParameters, material: bytes) -> bytes:
     return suite.encrypt(material, X25519PublicKey.from_public_bytes(parameters.public_key), parameters.info)
 
 
-def _suite(kem: str) -> "Suite":
+def _suite(kem: str) -> Suite:
     try:
         from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite  # noqa: PLC0415
     except ImportError:

@@ -2,7 +2,6 @@
 """How uses of keys are sent: one item, a batch, or for a recipient."""
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from .._batch import BODY_MAX, is_of_items, problem_of, results_of, split
 from .._encoding import decode
@@ -11,22 +10,20 @@ from ..problems import Problem
 from ..sealing import Sealed, SealedAnswer
 from .caller import Caller
 
-T = TypeVar("T")
-
 
 class Uses(Caller):
     """What all kinds of uses share."""
 
-    def _use(self, key: str, verb: str, item: object, kind: type[T]) -> T:
+    def _use[T](self, key: str, verb: str, item: object, kind: type[T]) -> T:
         return self._ask(Request.use(key_path(key, verb), item), kind)
 
-    def _batch(self, kind: type[T], key: str, verb: str, items: Sequence[object]) -> list[T | Problem]:
+    def _batch[T](self, kind: type[T], key: str, verb: str, items: Sequence[object]) -> list[T | Problem]:
         results: list[T | Problem] = []
         for part in split(items, BODY_MAX[verb]):
             results += self._part(kind, key_path(key, verb), part, len(results))
         return results
 
-    def _part(self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
+    def _part[T](self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
         request = Request.batch(path, part)
         try:
             with request.named_in_errors():
