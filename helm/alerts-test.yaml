@@ -364,6 +364,7 @@ tests:
     input_series:
       - {series: 'strongroom_keys_expiring{job="kms",instance="n1"}', values: "1+0x20"}
       - {series: 'strongroom_keys_with_blocked_use{job="kms",instance="n1"}', values: "0 1 1 0+0x17"}
+      - {series: 'strongroom_keys_near_message_limit{job="kms",instance="n1"}', values: "1+0x20"}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 2m
@@ -373,6 +374,7 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomKeyExpires",alertstate="firing",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomKeyNearMessageLimit",alertstate="firing",job="kms",severity="warning"}', value: 1}
 
   - name: a signing token reconnects, and later fails for good
     interval: 1m

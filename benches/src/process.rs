@@ -44,10 +44,10 @@ pub(crate) fn command_without_variables(program: &Path, prefix: &str) -> Command
 
 /// Writes `tls.crt` and `tls.key` for 127.0.0.1 into `folder`, and returns the certificate.
 pub(crate) fn write_self_signed_certificate(folder: &Path) -> String {
-    let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
-    let certified = certified.expect("a certificate");
-    let certificate = certified.cert.pem();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+    let params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
+    let certificate = params.self_signed(&key).expect("a certificate").pem();
     fs::write(folder.join("tls.crt"), &certificate).expect("a file");
-    fs::write(folder.join("tls.key"), certified.signing_key.serialize_pem()).expect("a file");
+    fs::write(folder.join("tls.key"), key.serialize_pem()).expect("a file");
     certificate
 }

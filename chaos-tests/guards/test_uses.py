@@ -4,6 +4,7 @@ The same request is sent again without the guard, which shows that the guard was
 follow each successful use: it is counted, it is in the audit log, and past access lists its principal.
 """
 
+import base64
 import contextlib
 import re
 from pathlib import Path
@@ -11,8 +12,9 @@ from pathlib import Path
 import pytest
 
 import generators
+from protocols import b64
 from walk import Step, Walk, uses
-from world import unique
+from world import PLAINTEXT, Caller, Key, unique
 
 ROOT = Path(__file__).parents[2]
 
@@ -225,3 +227,39 @@ def test_no_use_needs_a_missing_or_retired_version(walk):
         walk.setup("update_key", on_key | {"decrypt_from": walk.setup("rotate_key", on_key)["primary_version"]})
     assert len(prepared) > 15
     assert not [use for use, send in prepared if send().ok and not re.search(rb'"\w*valid": ?false', send().raw, re.I)]
+
+
+def decrypts(caller, key, sealed):
+    """Whether the caller recovers a raw ciphertext in CTR, directly or from the block cipher's output."""
+    on_key, iv = {"{name}": key.name}, sealed["iv"]
+    if caller.native.send("raw_decrypt", on_key | {"mode": "ctr", "iv": iv, "ciphertext": sealed["ciphertext"]}).ok:
+        return True
+    zeros, ciphertext = b64(bytes(16)), base64.b64decode(sealed["ciphertext"])
+    for fields in [
+        {"mode": "ctr", "iv": iv, "plaintext": zeros},
+        {"mode": "cbc", "iv": iv, "plaintext": zeros, "padding": "none"},
+        {"mode": "cbc", "iv": zeros, "plaintext": iv, "padding": "none"},
+        {"mode": "cbc", "plaintext": iv, "padding": "none"},
+        {"mode": "ecb", "plaintext": iv, "padding": "none"},
+    ]:
+        reply = caller.native.send("raw_encrypt", on_key | fields)
+        stream = base64.b64decode(reply.json["ciphertext"]) if reply.ok else b""
+        if bytes(a ^ b for a, b in zip(stream, ciphertext, strict=False)) == PLAINTEXT[:16]:
+            return True
+    return False
+
+
+def test_only_those_whom_who_can_lists_decrypt_with_a_raw_key(walk):
+    key = Key(unique("raw"), "", "raw")
+    walk.setup("create_key", {"name": key.name, "algorithm": "aes-256-raw"})
+    walk.setup("update_settings", {"kmip": {"ecb": True}}, walk.cluster)
+    sealed = walk.setup("raw_encrypt", {"{name}": key.name, "mode": "ctr", "plaintext": b64(PLAINTEXT[:16])})
+    rights = (ROOT / "model/types/src/access/right.rs").read_text()
+    actions = re.findall(r'= "(\w+)" \[', re.search(r"UseKeys on Key:(.*?);", rights, re.S).group(1))
+    assert {"encrypt", "decrypt", "wrap", "mac", "derive"} <= set(actions), actions
+    for action in actions:
+        caller = Caller(walk, [])
+        text = f'permit(principal == {caller.cedar}, action == Action::"{action}", resource);'
+        walk.setup("put_policy", {"{policy}": unique("only"), "text": text})
+        listed = walk.root.send("who_can", {"action": "decrypt", "key": key.name}).checked().raw
+        assert decrypts(caller, key, sealed) == (caller.principal.encode() in listed), action

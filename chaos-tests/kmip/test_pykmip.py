@@ -226,6 +226,9 @@ def test_sign_and_verify(client):
     signature = loaded.sign(b"message", long_salt, hashes.SHA256())
     parameters["padding_method"] = enums.PaddingMethod.PSS
     assert client.signature_verify(b"message", signature, public, parameters).name == "VALID"
+    client.revoke(enums.RevocationReasonCode.KEY_COMPROMISE, public, compromise_occurrence_date=6)
+    with pytest.raises(KmipOperationFailure, match="compromised"):
+        client.signature_verify(b"message", signature, public, parameters)
 
 
 @with_cryptography

@@ -7,6 +7,7 @@ and appends the records to `<name>.got`. While the file `down` exists, they take
 import hashlib
 import hmac
 import json
+import re
 import ssl
 import struct
 import sys
@@ -26,7 +27,10 @@ from google.protobuf import json_format
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import (
     ExportLogsServiceRequest,
 )
-from syslog_rfc5424_parser import SyslogMessage
+
+# The syslog parser needs lark 0.6, which imports two modules under names that Python 3.15 dropped.
+sys.modules.update(sre_parse=re._parser, sre_constants=re._constants)
+from syslog_rfc5424_parser import SyslogMessage  # noqa: E402
 
 SECRET = Path("secret").read_text("utf-8-sig").strip()
 DOWN = Path("down")

@@ -86,14 +86,6 @@ impl fmt::Debug for SharedSecret {
     }
 }
 
-/// Returns the ID of the token with which nodes join an automatically formed cluster. It is a hash
-/// of `lineage`, a public identifier of the cluster, so it can be computed without the nodes'
-/// shared secret.
-pub fn join_token(lineage: &[u8; 16]) -> [u8; 16] {
-    let digest = sha256_parts(&[b"strongroom.installation.join-token", lineage]);
-    digest[..16].try_into().expect("a SHA-256 digest has 32 bytes")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,7 +109,6 @@ mod tests {
         let distinct: std::collections::BTreeSet<_> = keys.iter().collect();
         assert_eq!(distinct.len(), keys.len());
         assert_ne!(secret.tag(&[b"ab", b"c"]), secret.tag(&[b"a", b"bc"]));
-        assert_ne!(join_token(&ours), join_token(&theirs));
         assert_eq!(format!("{secret:?}"), "SharedSecret(..)");
     }
 

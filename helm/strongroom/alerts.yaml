@@ -298,6 +298,15 @@ groups:
           description: "`strongroom doctor` names them, and shows the commands that cancel the destruction."
           manual: docs/using/lifecycle.md#destruction
 
+      - alert: StrongroomKeyNearMessageLimit
+        expr: max by (namespace, job) (strongroom_keys_near_message_limit) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} raw keys have used half of their message limit in GCM."
+          description: "They stop encrypting at the limit. `strongroom doctor` names them."
+          manual: docs/using/encryption.md#raw-aes-keys
+
       - alert: StrongroomCredentialsExpire
         expr: max by (namespace, job) (strongroom_credentials_expiring) > 0
         for: 1h

@@ -74,6 +74,7 @@ pub mod view {
     pub use crate::exposures::view::*;
     pub use crate::history::{ca_history_start, history_start};
     pub use crate::issuers::view::*;
+    pub use crate::joins::secrets::revoked_bootstrap_keys;
     pub use crate::joins::view::*;
     pub use crate::kek::view::*;
     pub use crate::keys::follow_up::key_follow_up;
@@ -87,6 +88,7 @@ pub mod view {
     pub use crate::machine::was_applied;
     pub use crate::members::view::*;
     pub use crate::namespaces::view::*;
+    pub use crate::operations::raw_gcm::keys_near_gcm_limit;
     pub use crate::operations::view::{key_usage, may_encrypt_again, usage};
     pub use crate::policies::view::*;
     pub use crate::sinks::view::{sink, sinks};

@@ -58,8 +58,10 @@ impl ApiCertificate {
     /// Generates a self-signed certificate, used for health checks until the node belongs to a
     /// cluster.
     pub(crate) fn self_signed(name: &str) -> Result<Self, CertificateError> {
-        let generated = rcgen::generate_simple_self_signed([name.to_owned()])?;
-        let key = certified(&generated.cert.pem(), &generated.signing_key.serialize_pem())?;
+        // Every client supports P-256, and it signs several times faster than rcgen's default.
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let certificate = rcgen::CertificateParams::new([name.to_owned()])?.self_signed(&pair)?;
+        let key = certified(&certificate.pem(), &pair.serialize_pem())?;
         Ok(Self(Arc::new(RwLock::new(Arc::new(key)))))
     }
 

@@ -165,6 +165,9 @@ pub struct ProtocolHints {
     /// The keys whose names the request has. The leader rejects the request if one has changed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub resolved_keys: Vec<ResolvedKey>,
+    /// The result depends on the key version, and the caller could have named one but did not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub omits_version: bool,
 }
 
 impl RequestContext {

@@ -25,6 +25,7 @@
 #![forbid(unsafe_code)]
 
 pub mod archive;
+mod archive_progress;
 mod audit_files;
 pub mod backup;
 mod config;
@@ -50,6 +51,7 @@ pub mod testing;
 mod tests;
 mod types;
 
+pub use archive_progress::ArchiveProgress;
 pub use audit_files::{AuditFiles, LeafBatches, seed_leaves};
 pub use config::{AddressBook, Config};
 pub use consensus::handler::RaftHandler;

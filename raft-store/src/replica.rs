@@ -72,6 +72,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) proposal_lock: Arc<tokio::sync::RwLock<()>>,
     /// Serializes membership changes, each of which writes two log entries.
     pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) archive_progress: crate::ArchiveProgress,
     pub(crate) fatal: FatalSignal,
     pub(crate) recovery: RecoveryReport,
     pub(crate) runtime: RaftRuntime,
@@ -99,6 +100,10 @@ impl Replica {
     /// Returns a handle to this node's audit log files.
     pub fn audit(&self) -> AuditFiles {
         AuditFiles(Arc::clone(&self.0.store))
+    }
+
+    pub fn archive_progress(&self) -> &crate::ArchiveProgress {
+        &self.0.archive_progress
     }
 
     /// Measures the disk space available to the audit files.

@@ -259,6 +259,7 @@ impl RecoveredReplica {
                 round_trips,
                 may_campaign,
                 transfer_lock: Arc::default(),
+                archive_progress: crate::ArchiveProgress::default(),
                 proposal_lock: Arc::default(),
                 membership_lock,
                 fatal,

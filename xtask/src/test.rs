@@ -111,8 +111,6 @@ fn commands(
     options: &Options,
     folder: &Path,
 ) -> Outcome<Vec<Command>> {
-    // Build the server again, because the plan may have built an earlier release, which overwrites
-    // the binary in the target directory.
     let server = build_dev_server()?;
     if folder.exists() {
         fs::remove_dir_all(folder)?;

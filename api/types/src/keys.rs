@@ -16,3 +16,4 @@ pub(crate) mod raw;
 pub(crate) mod remains;
 pub(crate) mod signing;
 pub(crate) mod transfer;
+pub(crate) mod version_choice;

@@ -90,6 +90,7 @@ pub use keys::raw::*;
 pub use keys::remains::{LastDestruction, Remains};
 pub use keys::signing::*;
 pub use keys::transfer::*;
+pub use keys::version_choice::{PRIMARY_VERSION, parse_version};
 pub use model_types::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
 pub use model_types::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,

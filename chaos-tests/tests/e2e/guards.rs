@@ -108,6 +108,7 @@ mod sequences {
 
 mod uses {
     tests!(pytest_without_token, "test_uses.py": every_guard_and_every_use_is_in_the_matrix);
+    tests!(pytest_without_token, "test_uses.py": only_those_whom_who_can_lists_decrypt_with_a_raw_key);
     tests!(pytest_with_token, "test_uses.py":
         every_link_is_guarded_as_an_import,
         every_use_is_guarded_counted_and_visible,

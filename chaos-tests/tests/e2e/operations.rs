@@ -23,6 +23,6 @@ mod seals;
 mod sites;
 mod slow_requests;
 mod starting;
-mod suspended;
+pub(crate) mod suspended;
 pub(crate) mod transfer;
 pub(crate) mod upgrade;

@@ -75,6 +75,7 @@ def test_jwt_verify_accepts_only_current_tokens_of_usable_versions() -> None:
     for invalid in [forged, sign("other"), sign("own", exp=1), jwt.encode({"exp": 2**32}, "", "none")]:
         run("jwt verify -k own", invalid, status=2)
     run("jwt verify -k own --audience shop", token, status=2)
+    run("jwt verify -k own", token, status=2)
     run("jwt verify -k own", f"{token}\n{token}", status=1)
 
     newer = sign("own")

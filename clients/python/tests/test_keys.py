@@ -213,3 +213,20 @@ def test_the_pages_about_keys_work(
     assert "client." in python
     with Client() as client:
         exec(python, {"client": client})
+
+
+def test_an_import_finishes_under_an_approval_rule(cluster: Any) -> None:
+    api, namespace = cluster.api, f"imports-{os.urandom(4).hex()}"
+    api.create_namespace({"name": namespace})
+    own = cluster.in_namespace(namespace)
+    ann, bob = (own.with_token(own.api.create_token({"name": "t", "roles": ["officer"]})["token"]) for _ in range(2))
+    ann.keys.create("k", origin="external")
+    own.api.put_approval_rule("imports", {"operations": ["import_key"], "approvals": 1})
+    material = os.urandom(32)
+    for _ in range(2):
+        with pytest.raises(problems.ApprovalRequired) as held:
+            ann.keys.import_material("k", material)
+    assert set(held.value.secrets or {}) == {"sealed"}
+    [request] = ann.api.list_approvals(state="pending")["approvals"]
+    bob.api.approve(request["id"], {"hash": request["hash"]})
+    assert ann.keys.import_material("k", material).state == "enabled"

@@ -123,7 +123,7 @@ impl Client {
     pub fn with_header(&self, name: &str, value: &str) -> Result<Self, Error> {
         let name: HeaderName =
             name.parse().map_err(|_| Error::Local(format!("{name:?} is not a header name")))?;
-        let value = HeaderValue::from_str(value)
+        let value = HeaderValue::from_bytes(value.as_bytes())
             .map_err(|_| Error::Local(format!("{value:?} is not a valid header value")))?;
         let mut client = self.clone();
         client.headers.insert(name, value);

@@ -40,7 +40,7 @@ impl Request {
     pub fn new(method: Method, path: impl Into<String>, repeat: Repeat) -> Self {
         let mut headers = HeaderMap::new();
         if let Repeat::WithKey(key) = &repeat
-            && let Ok(value) = HeaderValue::from_str(key)
+            && let Ok(value) = HeaderValue::from_bytes(key.as_bytes())
         {
             headers.insert(HeaderName::from_static(wire::header::IDEMPOTENCY_KEY), value);
         }

@@ -185,6 +185,11 @@ impl AdmittedRequest {
         self.metadata.hints.aws_action = action.filter(|action| action.right() == Right::ShowKey);
     }
 
+    /// Tells the leader that it must not assume the primary version of a key that has had several.
+    pub fn set_omits_version(&mut self) {
+        self.metadata.hints.omits_version = true;
+    }
+
     /// Makes a follower return [`GatewayError::Redirect`] instead of forwarding the request.
     pub fn prefer_redirect(&mut self) {
         if self.metadata.routing == Routing::Leader {

@@ -69,7 +69,8 @@ mod tests {
             (format!("00-{TRACE}-{:016}-01", 0), false),
             (format!("00-{TRACE}-{SPAN}-01\n").repeat(2), false),
         ] {
-            let headers = lines.lines().map(|line| (HEADER.clone(), line.parse().unwrap()));
+            let headers =
+                lines.lines().map(|line| (HEADER.clone(), line.as_bytes().try_into().unwrap()));
             let parsed = TraceParent::from_headers(&headers.collect()).map(|parent| {
                 format!("{}-{:x}", pipeline::id_to_hex(&parent.trace_id), parent.span_id)
             });

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use cluster_service::{
     ClusterServices, ClusterStatus, KitSummary, NodeStatus, NodeView, StorageState,
-    auto_join_token_id,
 };
 use doctor_service::{ClusterReport, Doctor, KitFacts, MemberFacts, RecoveryKitSource};
 use model::MembershipState;
@@ -44,7 +43,7 @@ pub(crate) async fn cluster_report(
         unrecorded_backups: nodes.into_iter().filter_map(|node| node.unrecorded_backup).collect(),
         operators: cluster.trusted_operators(),
         has_generated_operator: installation.is_some_and(|installation| installation.operator_made),
-        bootstrap_join_token: grant.map(|_| auto_join_token_id(status.lineage)),
+        bootstrap_join_token: grant.map(|_| trust::auto_join_token_id(status.lineage)),
     }
 }
 

@@ -112,7 +112,16 @@ impl IssueToken {
             ("source", non_empty_list(&self.details.source)),
             ("parent", self.details.parents.last().and_then(text)),
             ("method", session.and_then(|it| text(it.method))),
-            ("groups", session.and_then(|it| non_empty_list(&it.groups))),
+            (
+                "groups",
+                session.and_then(|it| {
+                    non_empty_list(
+                        it.groups
+                            .iter()
+                            .filter(|group| *group != model_types::issuer::UNKNOWN_GROUPS),
+                    )
+                }),
+            ),
             ("secret_id", session.and_then(|it| it.secret).and_then(text)),
         ]
     }

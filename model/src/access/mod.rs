@@ -19,6 +19,7 @@ mod principals;
 pub(crate) mod record_keys;
 mod repeat_revocations;
 mod restore;
+mod restrictions;
 mod rule_fingerprints;
 pub(crate) mod sources;
 mod state;
@@ -37,6 +38,7 @@ pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeG
 pub use later_revocations::{LaterRevocation, later_revocations};
 pub use names::{NamedCredential, NamedCredentials};
 pub use openid_keys::{OPENID_KEYS_MAX, OpenidKey, SetOpenidKey};
+pub use restrictions::{ForbidPolicy, KeyRestrictions, ListedRestrictions};
 pub use state::*;
 pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};
 pub use tombstones::AccessTombstones;

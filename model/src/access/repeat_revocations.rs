@@ -89,6 +89,14 @@ impl ApplyContext<'_> {
         if had_kit && view::kits(&self.draft)?.is_empty() {
             notes.push(SuccessionNote::NoKitLeft);
         }
+        Ok(notes)
+    }
+
+    /// Names the kinds of rule in which the restored state still differs from a newer list.
+    pub(crate) fn compare_rules(
+        &mut self,
+        listed: &BTreeSet<String>,
+    ) -> Result<Option<SuccessionNote>, ApplyError> {
         let mut restored = BTreeSet::new();
         self.visit(&RULE_TABLES, &mut |_, record| {
             restored.extend(rule_fingerprints::of_record(record)?);
@@ -96,8 +104,7 @@ impl ApplyContext<'_> {
         })?;
         let kinds = restored.symmetric_difference(listed).map(|rule| rule_fingerprints::kind(rule));
         let kinds: BTreeSet<_> = kinds.map(str::to_owned).collect();
-        notes.extend((!kinds.is_empty()).then_some(SuccessionNote::RulesDiffer(kinds)));
-        Ok(notes)
+        Ok((!kinds.is_empty()).then_some(SuccessionNote::RulesDiffer(kinds)))
     }
 
     /// Removes the access that a deleted or changed rule gives. Rules that restrict access stay.
@@ -224,7 +231,7 @@ fn is_after(point: Option<SuccessionPoint>, (key, value): &Record) -> Result<boo
 
 /// Whether a policy can have a `forbid`. The state machine never parses Cedar, so this looks for the
 /// word in every line that is not certainly a comment.
-fn may_forbid(text: &str) -> bool {
+pub(super) fn may_forbid(text: &str) -> bool {
     let is_comment = |line: &str| line.trim_start().starts_with("//") && !line.contains('"');
     text.split(['\n', '\r']).any(|line| line.contains("forbid") && !is_comment(line))
 }

@@ -96,7 +96,7 @@ pub struct TokenDetails {
 pub struct Session {
     pub principal: Principal,
     /// The names of the groups that the logged-in principal belongs to, as `<name>` rather than
-    /// `<issuer>/<name>`.
+    /// `<issuer>/<name>`. The list may have [`model_types::issuer::UNKNOWN_GROUPS`].
     pub groups: Vec<String>,
     pub method: AuthMethod,
     pub mfa: bool,
@@ -231,6 +231,15 @@ impl TokenDetails {
 }
 
 impl Token {
+    pub const BOOTSTRAP_NAME: &str = "bootstrap";
+
+    /// Whether this is the first token of a new or restored cluster, which has every role.
+    pub fn is_bootstrap(&self) -> bool {
+        self.name == Self::BOOTSTRAP_NAME
+            && self.expires_at.is_none()
+            && self.roles.iter().eq(TokenRole::FIRST_FOUR)
+    }
+
     /// Returns the token's sort key in listings: name, then id. The NUL separator is safe because
     /// names have no control characters.
     pub fn sort_key(&self) -> String {

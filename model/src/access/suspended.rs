@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use model_types::{GrantId, GrantOperation, MachineId, Name, Namespace, Scope, Time, TokenId};
+use model_types::{
+    GrantId, GrantOperation, MachineId, Name, Namespace, Scope, Time, TokenId, TokenRole,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::details::{Details, list, text};
@@ -16,6 +18,7 @@ use crate::machine::tables::{self, record_key};
 use crate::machine::{
     ApplyContext, ApplyError, Changes, Principal, Receipt, Records, Reject, StateReadError,
 };
+use crate::{RoleHolder, view};
 
 /// Marks a credential as suspended, and describes it for the administrator who reviews it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -46,13 +49,31 @@ pub enum CredentialId {
     AcmeAccount(MachineId),
 }
 
-/// Makes suspended credentials work again.
+/// Makes suspended credentials work again. From format 8, those with the role `admin` or `operator`
+/// must be listed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum ResumeCredentials {
     All,
     InNamespace(Namespace),
     /// The change is rejected unless each of these is suspended.
     Listed(BTreeSet<CredentialId>),
+}
+
+impl SuspendedCredential {
+    /// Whether it authenticates a principal that has the role `admin` or `operator` in any scope.
+    fn is_privileged(&self, records: &dyn Records) -> Result<bool, StateReadError> {
+        let principal = match self.id {
+            CredentialId::Token(_) | CredentialId::Secret(_) | CredentialId::Certificate(_) => {
+                self.principal.clone()
+            }
+            CredentialId::Grant(_) | CredentialId::Issuer(_) | CredentialId::AcmeAccount(_) => None,
+        };
+        let Some(principal) = principal else { return Ok(false) };
+        let bindings = view::bindings_of(records, &RoleHolder::Principal(principal))?;
+        Ok(bindings
+            .iter()
+            .any(|bound| matches!(bound.role, TokenRole::Admin | TokenRole::Operator)))
+    }
 }
 
 impl CredentialId {
@@ -94,7 +115,16 @@ impl ResumeCredentials {
         records: &dyn Records,
     ) -> Result<Vec<SuspendedCredential>, StateReadError> {
         match self {
-            Self::All => suspended_credentials(records, None, usize::MAX),
+            Self::All => {
+                let skips_privileged = view::has_format_8(records)?;
+                let mut selected = Vec::new();
+                for credential in suspended_credentials(records, None, usize::MAX)? {
+                    if !(skips_privileged && credential.is_privileged(records)?) {
+                        selected.push(credential);
+                    }
+                }
+                Ok(selected)
+            }
             Self::InNamespace(namespace) => {
                 let mut all = Self::All.selected(records)?;
                 all.retain(|credential| credential.scope.namespace() == Some(namespace));

@@ -11,6 +11,7 @@ use model_types::{Time, TokenId};
 use sha2::{Digest, Sha256};
 use trust::encode;
 
+use super::restrictions::ListedRestrictions;
 use super::rule_fingerprints::{self, RULE_TABLES};
 use super::state::{Account, Binding, ClientCertificate, DeniedCredential, Token};
 use crate::machine::records::parse;
@@ -18,7 +19,8 @@ use crate::machine::{Principal, Record, Records, StateReadError, tables};
 use crate::view;
 
 /// The tables that the list covers, apart from those of rules.
-const TABLES: [u8; 10] = [
+const TABLES: [u8; 11] = [
+    tables::KEY_NAME,
     tables::TOKEN,
     tables::ACCOUNT,
     tables::BINDING,
@@ -48,6 +50,8 @@ pub struct AccessTombstones {
     pub rules: Option<BTreeSet<String>>,
     /// The private keys that may be linked only with the operators' consent.
     pub public_key_hashes: Vec<[u8; 32]>,
+    /// Releases before 0.6 do not list them.
+    pub restrictions: Option<ListedRestrictions>,
 }
 
 /// Examines up to `limit` records whose storage keys follow `after`. Also returns the value of
@@ -68,9 +72,17 @@ pub fn access_tombstones(
     let rules = Some(BTreeSet::new());
     let mut list =
         AccessTombstones { at: view::now(records)?, rules, ..AccessTombstones::default() };
+    let mut restrictions = ListedRestrictions::default();
+    if after.is_none() {
+        restrictions.revoked_bootstrap_keys.extend(view::revoked_bootstrap_keys(records)?);
+    }
     for record in &page {
+        if matches!(record.0[0], tables::KEY_NAME | tables::POLICY) {
+            restrictions.add(records, record)?;
+        }
         list.add(records, record)?;
     }
+    list.restrictions = Some(restrictions);
     let is_full = page.len() == limit;
     Ok((list, page.pop().filter(|_| is_full).map(|(key, _)| key)))
 }
@@ -80,6 +92,7 @@ impl AccessTombstones {
         let (key, value) = record;
         let malformed = || tables::malformed(key);
         match key[0] {
+            tables::KEY_NAME => {}
             tables::ACCOUNT => {
                 let Account { not_before, .. } = parse(key, value)?;
                 if not_before > Time(0) {
@@ -106,7 +119,8 @@ impl AccessTombstones {
     }
 }
 
-/// Whether a restore at the time `now` can keep a token. It keeps no sessions or emergency tokens.
+/// Whether a restore at the time `now` can keep a token. It keeps no sessions or emergency tokens,
+/// and replaces the bootstrap token.
 pub(super) fn survives_restore(
     records: &dyn Records,
     token: &Token,
@@ -114,7 +128,7 @@ pub(super) fn survives_restore(
 ) -> Result<bool, StateReadError> {
     let details = view::token_details(records, token.id)?.unwrap_or_default();
     let is_expired = token.expires_at.is_some_and(|end| end <= now);
-    Ok(details.session.is_none() && !details.is_recovery && !is_expired)
+    Ok(details.session.is_none() && !details.is_recovery && !is_expired && !token.is_bootstrap())
 }
 
 /// Hashes the parts of a credential or role binding that decide who gets access through it.

@@ -34,6 +34,12 @@ impl ApplyContext<'_> {
             ApprovalChange::DeleteApprovalRule(it) => self.delete_approval_rule(it)?,
             ApprovalChange::RequestApproval(it) => self.request_approval(it)?,
             ApprovalChange::CastVote(it) => self.cast_vote(it)?,
+            ApprovalChange::RedactApproval(it) => {
+                if view::approval(&self.draft, it.id)?.is_some() {
+                    self.remove_all(&part_record(it.id, &[DESCRIPTION]))?;
+                    self.put_description(it.id, &it.description);
+                }
+            }
             ApprovalChange::CloseApproval(it) => {
                 let outcome =
                     ApprovalOutcome { comment: it.comment.clone(), ..self.outcome(it.state) };
@@ -159,17 +165,19 @@ impl ApplyContext<'_> {
         if open >= OPEN_MAX {
             return Err(Reject::quota_of("open requests", &request.requester, OPEN_MAX).into());
         }
-        for (number, part) in (0_u16..).zip(description.as_bytes().chunks(PART_BYTES)) {
-            self.draft.put(
-                part_record(request.id, &[&[DESCRIPTION][..], &number.to_be_bytes()].concat()),
-                &part,
-            );
-        }
+        self.put_description(request.id, description);
         self.draft
             .put(approval_record(request.id), &Approval { request: request.clone(), closed: None });
         self.draft.put(current_record(&request.requester, &request.fingerprint), &request.id);
         self.schedule_expiry(Some(request.expires_at), approval_record(request.id));
         Ok(())
+    }
+
+    fn put_description(&mut self, id: ApprovalId, description: &str) {
+        for (number, part) in (0_u16..).zip(description.as_bytes().chunks(PART_BYTES)) {
+            let record = part_record(id, &[&[DESCRIPTION][..], &number.to_be_bytes()].concat());
+            self.draft.put(record, &part);
+        }
     }
 
     fn cast_vote(&mut self, CastVote { id, vote, .. }: &CastVote) -> Result<(), ApplyError> {

@@ -18,6 +18,7 @@ changes! {
         RequestApproval -> (), since change.request.since_format(), reserve true, text false, sensitive [];
         CastVote -> (), since 5, reserve true, text false, sensitive [];
         CloseApproval -> (), since 5, reserve true, text false, sensitive [];
+        RedactApproval -> (), since 8, reserve true, text false, sensitive [];
     }
 }
 
@@ -62,6 +63,13 @@ pub struct CloseApproval {
     pub comment: String,
 }
 
+/// Replaces a description in which an earlier release left a secret.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RedactApproval {
+    pub id: ApprovalId,
+    pub description: String,
+}
+
 impl ApprovalChange {
     /// The namespace whose auditors must see this change.
     pub(crate) fn namespace(&self) -> Option<&Namespace> {
@@ -71,6 +79,7 @@ impl ApprovalChange {
             Self::RequestApproval(it) => it.request.subject.namespace.as_ref(),
             Self::CastVote(it) => it.namespace.as_ref(),
             Self::CloseApproval(it) => it.namespace.as_ref(),
+            Self::RedactApproval(_) => None,
         }
     }
 
@@ -106,6 +115,7 @@ impl ApprovalChange {
             ],
             Self::CastVote(it) => vec![("approval", text(it.id)), comment(&it.vote.comment)],
             Self::CloseApproval(it) => vec![("approval", text(it.id)), comment(&it.comment)],
+            Self::RedactApproval(it) => vec![("approval", text(it.id))],
         }
     }
 }

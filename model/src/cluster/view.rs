@@ -12,6 +12,11 @@ pub fn cluster(records: &dyn Records) -> Result<Option<Cluster>, StateReadError>
     read(records, &at::cluster())
 }
 
+/// Whether the cluster has switched to state format 8.
+pub fn has_format_8(records: &dyn Records) -> Result<bool, StateReadError> {
+    Ok(cluster(records)?.is_some_and(|cluster| cluster.format >= super::FORMAT_8))
+}
+
 pub fn settings(records: &dyn Records) -> Result<Settings, StateReadError> {
     Ok(read(records, &at::settings())?.unwrap_or_default())
 }

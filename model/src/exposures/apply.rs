@@ -50,6 +50,7 @@ impl ApplyContext<'_> {
             rotation: BulkRotationProgress { keys, ..BulkRotationProgress::default() },
         };
         self.draft.put(at::exposure(node), &exposure);
+        self.revoke_secrets_of_lost_host()?;
         if !exposure.epochs.is_empty() {
             self.drop_access_keys()?;
         }

@@ -113,6 +113,13 @@ impl ApplyContext<'_> {
         if grant.expires_at <= self.now || !grant.allows_name(&join.statement.name) {
             return Err(Reject::JoinRefused.into());
         }
+        // A request can be older than the grant, because every bootstrap secret has the same token id.
+        if self.has_format_8()? {
+            let revoked = crate::view::revoked_bootstrap_keys(&self.draft)?;
+            if signatures.iter().any(|signature| revoked.contains(&signature.by)) {
+                return Err(Reject::JoinRefused.into());
+            }
+        }
         self.approve_join(node, statement, signatures)
     }
 
@@ -138,6 +145,9 @@ impl ApplyContext<'_> {
             let message = "the grant must have the same limits as its join token";
             return Err(Reject::Invalid(message.into()).into());
         }
+        if self.has_format_8()? && self.is_grant_revoked(grant)? {
+            return Err(Reject::WrongState("the grant's secret was revoked".into()).into());
+        }
         let record = at::grant(token);
         match read::<AdmissionGrant>(&self.draft, &record)? {
             Some(stored) if stored == *grant => {}
@@ -154,6 +164,7 @@ impl ApplyContext<'_> {
         if self.draft.get(&record)?.is_none() {
             return Err(Reject::NotFound(format!("the join token {id}")).into());
         }
+        self.record_ended_grant(id)?;
         self.draft.remove(record);
         self.draft.remove(at::grant(id));
         Ok(Receipt::Done)

@@ -4,6 +4,7 @@ mod apply;
 mod change;
 pub(crate) mod record_keys;
 mod request;
+pub(crate) mod secrets;
 mod state;
 pub(crate) mod view;
 

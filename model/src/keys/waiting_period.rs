@@ -9,7 +9,8 @@ use super::{Key, view};
 use crate::machine::records::{parse, read};
 use crate::machine::tables::{self, parse_version_at, record_key};
 use crate::machine::{ApplyContext, ApplyError, Records, Reject, StateReadError};
-use crate::{Edit, FORMAT_8, Settings};
+use crate::view::has_format_8;
+use crate::{Edit, Settings};
 
 const DEFAULT_PERIOD: Span = Span::from_hours(30 * 24);
 const PERIOD_MAX: Span = Span::from_hours(365 * 24);
@@ -38,10 +39,6 @@ pub fn key_as_of(records: &dyn Records, key: Key, now: Time) -> Result<Key, Stat
     let has_expired = key.lifecycle.expires_at.is_some_and(|date| date <= now);
     let period = if has_expired { expiry_waiting_period(records, &key)? } else { Span(0) };
     Ok(key.apply_dates(now, period))
-}
-
-fn has_format_8(records: &dyn Records) -> Result<bool, StateReadError> {
-    Ok(crate::view::cluster(records)?.is_some_and(|cluster| cluster.format >= FORMAT_8))
 }
 
 /// Returns a page of the keys that are activated, deactivated or expire by `until`, and the cursor

@@ -234,4 +234,6 @@ stored! {
     Cluster::ClusterChange::PatchKeyProtection,
     Backup::BackupChange::RecordBackupSharing,
     Key::KeyChange::RecoverKey,
+    Sink::SinkChange::EncryptAuditUrl,
+    Approval::ApprovalChange::RedactApproval,
 }

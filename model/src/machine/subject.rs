@@ -123,7 +123,7 @@ impl Change {
             Self::Kit(KitChange::PinKit(_))
             | Self::Audit(_)
             | Self::Use(_)
-            | Self::Sink(SinkChange::MoveSinks(_))
+            | Self::Sink(SinkChange::MoveSinks(_) | SinkChange::EncryptAuditUrl(_))
             | Self::Witness(_)
             | Self::Backup(_)
             | Self::Kek(_)

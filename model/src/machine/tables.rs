@@ -161,6 +161,9 @@ pub(crate) const BLOCKED_USE: u8 = 151;
 pub(crate) const BACKUP_BEFORE_USE_MODE: u8 = 152;
 pub(crate) const KEY_RECOVERY: u8 = 153;
 pub(crate) const DESTROYED_CA: u8 = 154;
+pub(crate) const RAW_GCM_MESSAGES: u8 = 155;
+pub(crate) const RAW_GCM_HALF_USED: u8 = 156;
+pub(crate) const BOOTSTRAP_SECRET: u8 = 157;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

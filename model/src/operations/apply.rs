@@ -10,6 +10,7 @@ use super::change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses,
 };
 use super::count::BatchUsage;
+use super::raw_gcm::RawGcmCount;
 use super::read_set::{ReadSet, ValidatedReads};
 use super::read_set_entry::ReadSetEntry;
 use crate::at::WHOLE_KEY;
@@ -75,7 +76,7 @@ impl ApplyContext<'_> {
             let (verdict, outcome, reason) = match (conflict, &operation.intent) {
                 (Some(kind), _) => (CommitVerdict::Superseded, Outcome::Superseded, kind),
                 (None, IntendedOutcome::Release) => {
-                    match counts.count(&self.draft, &operation.versions, self.now)? {
+                    match self.count_operation(&mut counts, operation)? {
                         CommitVerdict::Stands => (CommitVerdict::Stands, Outcome::Released, ""),
                         limit_verdict @ (CommitVerdict::LimitReached
                         | CommitVerdict::BoundReached
@@ -128,6 +129,23 @@ impl ApplyContext<'_> {
         }
         batch.bases.iter().try_for_each(|read_set| self.record_access_key_use(read_set))?;
         Ok(Receipt::Verdicts(CommitVerdicts { first, each: verdicts }))
+    }
+
+    /// Counts a successful operation, unless that would exceed a limit.
+    fn count_operation(
+        &mut self,
+        counts: &mut BatchUsage,
+        operation: &AuditedOperation,
+    ) -> Result<CommitVerdict, ApplyError> {
+        let gcm_count = self.raw_gcm_count(operation)?;
+        if gcm_count.as_ref().is_some_and(RawGcmCount::exceeds_limit) {
+            return Ok(CommitVerdict::BoundReached);
+        }
+        let verdict = counts.count(&self.draft, &operation.versions, self.now)?;
+        if let Some(gcm_count) = gcm_count.filter(|_| verdict == CommitVerdict::Stands) {
+            self.put_raw_gcm_count(&gcm_count);
+        }
+        Ok(verdict)
     }
 
     /// Records in the audit log which earlier successful operations had a response that did not

@@ -9,6 +9,7 @@ mod apply;
 mod change;
 mod count;
 pub(crate) mod counters;
+pub(crate) mod raw_gcm;
 mod read_set;
 mod read_set_entry;
 pub(crate) mod view;
@@ -16,6 +17,7 @@ pub(crate) mod view;
 pub use change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses, VersionUse,
 };
+pub use raw_gcm::{RAW_GCM_DETAIL, RAW_GCM_MESSAGES_MAX};
 pub use read_set::ReadSet;
 pub(crate) use read_set::ValidatedReads;
 pub use read_set_entry::{ReadSetEntry, ReadValidation};

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use model_types::limits::SINKS_MAX;
+use sha2::{Digest, Sha256};
 
-use super::change::{MoveSinks, PutSink, SinkChange};
+use super::change::{EncryptAuditUrl, MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};
 use super::view;
 use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
@@ -16,7 +17,27 @@ impl ApplyContext<'_> {
             SinkChange::PutSink(it) => self.put_sink(it),
             SinkChange::DeleteSink(it) => self.delete_sink(&it.id),
             SinkChange::MoveSinks(it) => self.move_sinks(it),
+            SinkChange::EncryptAuditUrl(it) => self.encrypt_audit_url(it),
         }
+    }
+
+    /// The sinks keep their revisions, because their destinations are the same.
+    fn encrypt_audit_url(&mut self, change: &EncryptAuditUrl) -> Result<Receipt, ApplyError> {
+        let replace = |url: &mut String| {
+            if Sha256::digest(&url)[..] == change.plaintext_sha256 {
+                url.clone_from(&change.encrypted);
+            }
+        };
+        for mut sink in view::sinks(&self.draft)? {
+            sink.destination.url_mut().map(replace);
+            self.draft.put(view::sink_record_key(&sink.id), &sink);
+        }
+        let witnesses = crate::view::witnesses(&self.draft)?.into_iter();
+        let mut witnesses: Vec<_> = witnesses.map(|(witness, _)| witness).collect();
+        for witness in &mut witnesses {
+            replace(&mut witness.url);
+        }
+        self.change_witnesses(&crate::SetWitnesses(witnesses).into())
     }
 
     fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, ApplyError> {

@@ -20,6 +20,7 @@ changes! {
         PutSink -> Sink, since change.format(), reserve false, text true, sensitive [];
         DeleteSink -> (), since 4, reserve true, text false, sensitive [];
         MoveSinks -> (), since 4, reserve true, text false, sensitive [];
+        EncryptAuditUrl -> (), since 8, reserve true, text false, sensitive [];
     }
 }
 
@@ -44,6 +45,13 @@ pub struct PutSink {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DeleteSink {
     pub id: String,
+}
+
+/// Replaces a plaintext URL from before format 8 in every sink and witness that still has it.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct EncryptAuditUrl {
+    pub plaintext_sha256: [u8; 32],
+    pub encrypted: String,
 }
 
 /// Records how far the audit log has been delivered to each audit sink.

@@ -84,15 +84,14 @@ impl Destination {
         if let Self::File { .. } = self { Sender::Member(node) } else { Sender::Leader }
     }
 
-    /// Replaces the part of a URL after its host, which often contains a credential.
-    pub fn hide_url_path(&mut self) {
-        if let Self::Webhook { url, .. }
-        | Self::WebhookWithHeader { url, .. }
-        | Self::Otlp { url, .. }
-        | Self::OtlpWithHeader { url, .. } = self
-        {
-            *url =
-                format!("{}://{}/...", url.split(':').next().unwrap_or_default(), authority(url));
+    /// Returns the URL of a webhook or OTLP sink. From format 8, one with a path is stored encrypted.
+    pub fn url_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Webhook { url, .. }
+            | Self::WebhookWithHeader { url, .. }
+            | Self::Otlp { url, .. }
+            | Self::OtlpWithHeader { url, .. } => Some(url),
+            Self::File { .. } | Self::Syslog { .. } | Self::SyslogWithNewlines { .. } => None,
         }
     }
 

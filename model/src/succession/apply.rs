@@ -95,6 +95,7 @@ impl ApplyContext<'_> {
         self.draft.put(crate::at::clock(), &self.now);
         let format = cluster.format.max(plan.format).max(plan.credentials.required_format());
         self.switch_format(format)?;
+        self.inherit_revoked_secrets(plan)?;
         self.replace_members(records, plan)?;
         // The HSMs of the old cluster count as lost, even if its other credentials are kept.
         self.drop_access_keys()?;
@@ -169,17 +170,38 @@ impl ApplyContext<'_> {
         }
         // Keys come first, so that the profiles and grants of a destroyed key need no notes.
         notes.extend(self.apply_tombstones(records, tombstones, origin)?);
+        let Some(access) = &tombstones.access else { return Ok(notes) };
+        if !self.supports_lifecycle()? {
+            return Ok(notes);
+        }
         // The state has every revocation of an earlier list of its own cluster.
-        if let Some(access) = &tombstones.access
-            && origin != ListOrigin::Earlier
-            && self.supports_lifecycle()?
-        {
+        if origin != ListOrigin::Earlier {
             self.repeat_listed_revocations(access)?;
-            if is_access_newer {
-                notes.extend(self.revoke_unlisted(access, succeeded)?);
-            }
+        }
+        if is_access_newer {
+            notes.extend(self.revoke_unlisted(access, succeeded)?);
+        }
+        match &access.restrictions {
+            Some(restrictions) => notes.extend(self.repeat_restrictions(restrictions)?),
+            None => notes.extend(is_access_newer.then_some(SuccessionNote::RestrictionsNotCovered)),
+        }
+        if let Some(rules) = access.rules.as_ref().filter(|_| is_access_newer) {
+            notes.extend(self.compare_rules(rules)?);
         }
         Ok(notes)
+    }
+
+    /// Stores the revoked bootstrap secrets, of which some are known only from the old members'
+    /// records or from the tombstone list.
+    fn inherit_revoked_secrets(&mut self, plan: &SuccessionPlan) -> Result<(), ApplyError> {
+        let access = plan.tombstones.as_ref().and_then(|list| list.access.as_ref());
+        let restrictions = access.and_then(|access| access.restrictions.as_ref());
+        let mut keys = joins::secrets::revoked_bootstrap_keys(&self.draft)?;
+        keys.extend(restrictions.into_iter().flat_map(|listed| &listed.revoked_bootstrap_keys));
+        if self.has_format_8()? {
+            self.revoke_secrets(&keys);
+        }
+        Ok(())
     }
 
     fn replace_members(
@@ -205,7 +227,9 @@ impl ApplyContext<'_> {
         ] {
             self.drop_table(records, table)?;
         }
-        if let Some((token, grant)) = admission {
+        if let Some((token, grant)) = admission
+            && !self.is_grant_revoked(&grant)?
+        {
             self.draft.put(crate::at::join_token(token.id), &token);
             self.draft.put(crate::at::grant(token.id), &grant);
         }

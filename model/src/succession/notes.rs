@@ -19,6 +19,24 @@ pub enum SuccessionNote {
     AccessNotCovered,
     /// The list is from before release 0.5, and has no policies, profiles, machines or kits.
     RulesNotCovered,
+    /// The list is from before release 0.6, and has no [`crate::ListedRestrictions`].
+    RestrictionsNotCovered,
+    /// A key's protective setting was turned on, because the list has it.
+    SettingRestored {
+        key: KeyReference,
+        setting: &'static str,
+    },
+    /// The `forbid` statements of a listed policy were stored as the policy `id`.
+    ForbidRestored {
+        scope: Scope,
+        id: Name,
+        listed_id: Name,
+    },
+    /// There was no room for a listed `forbid` policy, so its namespace was frozen.
+    ForbidOverQuota {
+        scope: Scope,
+        listed_id: Name,
+    },
     /// The list reports an erasure, but does not prove that it concerned all of this material.
     /// The key or version is disabled, unless it stays scheduled for destruction.
     ErasureUnproven {
@@ -107,7 +125,7 @@ pub enum DroppedRecords {
 }
 
 impl KeyReference {
-    pub(super) fn new(key: &Key, version: Option<Version>) -> Self {
+    pub(crate) fn new(key: &Key, version: Option<Version>) -> Self {
         Self { namespace: key.namespace.clone(), name: key.name.clone(), version }
     }
 }

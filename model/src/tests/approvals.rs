@@ -10,8 +10,9 @@ use super::access_changes::{name, token_id, with_access};
 use super::replica::Replica;
 use crate::{
     ApprovalRequest, ApprovalRule, ApprovalSubject, ApprovalTarget, ApprovalVote, CastVote, Change,
-    CloseApproval, Command, CreateAdministrator, DeleteApprovalRule, Principal, PutApprovalRule,
-    Quorum, Reject, RequestApproval, SwitchFormat, view,
+    CloseApproval, Command, CreateAdministrator, DeleteApprovalRule, Destination, EncryptAuditUrl,
+    FORMAT_8, Principal, PutApprovalRule, Quorum, RedactApproval, Reject, RequestApproval,
+    SwitchFormat, view,
 };
 
 fn put_rule(id: &str, approvals: u8) -> Change {
@@ -122,4 +123,33 @@ fn a_request_closes_at_its_expiry_and_is_deleted_later() {
     replica.advance_time(Span::from_hours(91 * 24));
     assert_eq!(view::approvals(&replica.records, None, 9).unwrap(), []);
     assert_eq!(view::approval_votes(&replica.records, ApprovalId([1; 16])).unwrap(), []);
+}
+
+/// The changes that remove the plaintext secrets of earlier releases.
+pub(super) fn redaction_history() -> (Replica, Vec<Command>) {
+    use sha2::{Digest, Sha256};
+    let (mut replica, _) = history();
+    let mut sink = super::sinks::file("siem");
+    sink.destination = Destination::Otlp { url: "https://a/credential".into(), ca: None };
+    replica.expect_ok(sink);
+    replica.expect_ok(SwitchFormat { to: FORMAT_8 });
+    let plaintext_sha256 = Sha256::digest("https://a/credential").into();
+    let changes: [Change; 2] = [
+        EncryptAuditUrl { plaintext_sha256, encrypted: "https://a/... AAAA".into() }.into(),
+        RedactApproval { id: ApprovalId([1; 16]), description: "{}".into() }.into(),
+    ];
+    let commands = changes.map(|change| {
+        let command = replica.command(change);
+        replica.run(&command).unwrap();
+        command
+    });
+    (replica, commands.into())
+}
+
+#[test]
+fn the_plaintext_secrets_of_earlier_releases_are_replaced() {
+    let (replica, _) = redaction_history();
+    let mut sink = view::sink(&replica.records, "siem").unwrap().unwrap();
+    assert_eq!(sink.destination.url_mut().unwrap(), "https://a/... AAAA");
+    assert_eq!(view::approval_description(&replica.records, ApprovalId([1; 16])).unwrap(), b"{}");
 }

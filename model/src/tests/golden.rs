@@ -209,6 +209,9 @@ record_types! {
     152 => crate::BackupBeforeUse,
     153 => crate::KeyRecovery,
     154 => model_types::KeyId,
+    155 => u64,
+    156 => (),
+    157 => crate::joins::secrets::SecretStatus,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -505,6 +508,12 @@ fn backup_destinations_match_golden_files() {
 fn recovered_keys_match_golden_files() {
     let files = ["commands-recovery.txt", "leaves-recovery.txt", "records-recovery.txt"];
     compare_audited(super::key_recovery::history(), files);
+}
+
+#[test]
+fn redactions_match_golden_files() {
+    let files = ["commands-redactions.txt", "leaves-redactions.txt", "records-redactions.txt"];
+    compare_audited(super::approvals::redaction_history(), files);
 }
 
 #[test]

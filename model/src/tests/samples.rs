@@ -440,6 +440,7 @@ fn samples_cover_every_change() {
         super::linked::history().1,
         super::kits::history().1,
         super::key_recovery::history().1,
+        super::approvals::redaction_history().1,
         super::backups::target_drill_history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {

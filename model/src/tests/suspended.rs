@@ -55,6 +55,14 @@ fn restored(backup: &Replica, tombstones: Option<AccessTombstones>) -> Replica {
     replica
 }
 
+/// Makes the bootstrap token an ordinary one, which a restore keeps.
+fn rename_bootstrap_token(replica: &mut Replica) {
+    let id = initialise().token.id;
+    let token =
+        Token { name: "first".into(), ..view::token(&replica.records, id).unwrap().unwrap() };
+    replica.records.insert(at::token(id), trust::encode(&token));
+}
+
 /// The suspended credentials, each as its kind and the start of its id.
 fn suspended(replica: &Replica) -> Vec<String> {
     let all = view::suspended_credentials(&replica.records, None, usize::MAX).unwrap();
@@ -125,7 +133,7 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
 fn only_long_lived_credentials_are_kept() {
     let replica = restored(&with_credentials(), None);
     let expected = "certificate:1e grant:01 grant:02 issuer:id secret:14 token:0a token:0b \
-         token:0c token:a5 token:a5";
+         token:0c token:a5";
     assert_eq!(suspended(&replica).join(" "), expected);
     assert_all_suspended(&replica);
     assert_eq!(view::cluster(&replica.records).unwrap().unwrap().format, 6);
@@ -133,7 +141,10 @@ fn only_long_lived_credentials_are_kept() {
 
 #[test]
 fn a_backup_in_the_first_format_keeps_its_tokens() {
-    let replica = restored(&Replica::three_nodes(), None);
+    let mut backup = Replica::three_nodes();
+    assert!(suspended(&restored(&backup, None)).is_empty(), "the bootstrap token returned");
+    rename_bootstrap_token(&mut backup);
+    let replica = restored(&backup, None);
     assert_eq!(suspended(&replica), ["token:a5"]);
     let holder = RoleHolder::Principal(Principal::Token(initialise().token.id));
     assert_ne!(view::bindings_of(&replica.records, &holder).unwrap(), []);
@@ -147,7 +158,7 @@ fn credentials_are_resumed_singly_by_namespace_or_all_at_once() {
     replica.assert_results([
         (resume_tokens([10]), "resumed 1"),
         (ResumeCredentials::InNamespace(team()).into(), "resumed 3"),
-        (ResumeCredentials::All.into(), "resumed 6"),
+        (ResumeCredentials::All.into(), "resumed 5"),
         (ResumeCredentials::All.into(), "resumed 0"),
     ]);
 }
@@ -169,7 +180,7 @@ fn suspended_credentials_expire() {
     replica.expect_ok(Tick { readings: [(node, replica.now)].into() });
     replica.expect_ok(Tick { readings: [(node, replica.now)].into() });
     // The grants end with the token that made them.
-    assert_eq!(suspended(&replica).join(" "), "certificate:1e issuer:id token:a5");
+    assert_eq!(suspended(&replica).join(" "), "certificate:1e issuer:id");
     assert_all_suspended(&replica);
 }
 
@@ -198,7 +209,9 @@ fn a_changed_issuer_counts_as_revoked_but_new_keys_and_renewals_do_not() {
 #[test]
 fn fingerprints_never_change() {
     use sha2::{Digest, Sha256};
-    let all = Vec::from_iter(tombstones(&with_credentials(), 100).valid).concat();
+    let mut replica = with_credentials();
+    rename_bootstrap_token(&mut replica);
+    let all = Vec::from_iter(tombstones(&replica, 100).valid).concat();
     assert_eq!(hex::encode(&Sha256::digest(all)[..8]), "8b5524a36382bd2e");
 }
 

@@ -78,3 +78,37 @@ fn an_external_key_rotates_at_2_to_the_30_and_stops_at_2_to_the_31() {
     replica.expect_ok(rotate("k", 1));
     assert_eq!(view::rotations_due(&replica.records, replica.now, 9).unwrap(), []);
 }
+
+#[test]
+fn a_raw_key_stops_at_2_to_the_32_messages_in_gcm_and_is_reported_at_half() {
+    use machine::tables;
+    use operations::raw_gcm::record;
+    let mut replica = upgraded();
+    let id = replica.key("k").id;
+    let in_mode = |replica: &Replica, mode: &str| {
+        let mut batch = encrypt_batch(replica, &[]);
+        batch.uses[0].attribution = attribution(Action::RawEncrypt);
+        batch.uses[0].attribution.details.push(("mode".into(), mode.into()));
+        Change::from(batch)
+    };
+    let counter = record(tables::RAW_GCM_MESSAGES, id, Version::FIRST);
+    replica.assert_results([(in_mode(&replica, "gcm"), "[Stands]")]);
+    assert!(!replica.records.contains_key(&counter), "format 6 counts nothing");
+    replica.expect_ok(SwitchFormat { to: 8 });
+    // Each request encrypts two items.
+    for (before, mode, verdict, reported) in [
+        ((1_u64 << 31) - 3, "gcm", "[Stands]", None),
+        ((1 << 31) - 2, "gcm", "[Stands]", Some(1 << 31)),
+        ((1 << 32) - 2, "gcm", "[Stands]", Some(1 << 32)),
+        ((1 << 32) - 1, "gcm", "[BoundReached]", Some((1 << 32) - 1)),
+        (1 << 32, "cbc", "[Stands]", Some(1 << 32)),
+    ] {
+        replica.records.insert(counter.clone(), trust::encode(&before));
+        replica.assert_results([(in_mode(&replica, mode), verdict)]);
+        let near = view::keys_near_gcm_limit(&replica.records).unwrap();
+        assert_eq!(near.first().map(|(_, messages)| *messages), reported, "{before} {mode}");
+        assert_eq!(view::rotations_due(&replica.records, replica.now, 9).unwrap(), []);
+    }
+    replica.expect_ok(rotate("k", 1));
+    assert_eq!(view::keys_near_gcm_limit(&replica.records).unwrap(), []);
+}

@@ -2,8 +2,20 @@
 
 use model_types::{Lineage, MemberRole, Time, TokenId};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::{Signature, encode};
+
+/// Returns the id of the join token with which the nodes of `[bootstrap]` join. It depends only on
+/// the lineage, so it is the same for every bootstrap secret.
+pub fn auto_join_token_id(lineage: Lineage) -> TokenId {
+    let mut hash = Sha256::new();
+    for part in [&b"strongroom.installation.join-token"[..], &lineage.0] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+    TokenId(*hash.finalize().first_chunk().expect("a hash has 32 bytes"))
+}
 
 /// The terms of an admission grant, with which operators delegate the approval of new nodes. The
 /// holder of the private key for `key` may admit nodes within these limits.

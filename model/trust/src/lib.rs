@@ -19,7 +19,7 @@ mod tests;
 
 pub use encoding::{RecordDecodeError, decode, decode_first, encode};
 pub use fingerprint::fingerprint;
-pub use grant::{AdmissionGrant, GrantStatement, Voucher, is_name_allowed};
+pub use grant::{AdmissionGrant, GrantStatement, Voucher, auto_join_token_id, is_name_allowed};
 pub use kit::KitStatement;
 pub use member::MemberStatement;
 pub use operators::{OperatorSetError, Operators, OperatorsLink, OperatorsStatement};

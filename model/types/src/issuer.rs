@@ -118,6 +118,10 @@ pub struct CertificateRules {
 /// Maps subject patterns to group names. In a pattern, `*` matches any text.
 pub type GroupPatterns = BTreeMap<String, String>;
 
+/// In a stored list of groups, marks that the JWT lacked the groups claim, so that the principal may
+/// be in other groups too. No group has this name.
+pub const UNKNOWN_GROUPS: &str = "";
+
 /// A public key that verifies JWTs.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct JwtKey {

@@ -6,8 +6,10 @@
 
 mod log;
 mod sink;
+mod url;
 mod witness;
 
 pub use log::*;
 pub use sink::*;
+pub use url::*;
 pub use witness::*;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
+use cluster_service::{bootstrap_token, new_cluster_id};
 use crypto::sign::{MEMBER, OperatorKey, OperatorPublic};
 use hsm::{HsmError, NodeKeys, Slot};
 use model::{
@@ -18,7 +18,7 @@ use model_types::limits::OPERATOR_REASON_MAX;
 use model_types::{Epoch, MemberRole, Revision, Scope, Time};
 use pipeline::Environment;
 use serde::Serialize;
-use trust::{MemberStatement, TrustRoot};
+use trust::{MemberStatement, TrustRoot, auto_join_token_id};
 
 use super::backup_source::Coverage;
 use super::key_counts::KeyCounts;

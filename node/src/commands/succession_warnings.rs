@@ -15,7 +15,7 @@ pub(super) fn warnings(
     notes: &[SuccessionNote],
     coverage: Option<&Coverage>,
 ) -> Result<Vec<String>, StateReadError> {
-    let mut all = coverage.map(Coverage::warnings).unwrap_or_default();
+    let mut all = coverage.map_or_default(Coverage::warnings);
     if let Some(coverage) = coverage.filter(|coverage| coverage.increments > 0) {
         all.push(format!(
             "the state has every key and revocation up to {}. If the old cluster changed any later, \
@@ -114,6 +114,22 @@ fn describe(note: &SuccessionNote, plan: &SuccessionPlan) -> String {
              machines, frozen namespaces and recovery kits are as in the backup"
                 .into()
         }
+        SuccessionNote::RestrictionsNotCovered => {
+            "the tombstone list is from a release before 0.6, so `policy_only`, deletion protection \
+             and `forbid` policies are as in the backup"
+                .into()
+        }
+        SuccessionNote::SettingRestored { key, setting } => {
+            format!("turned on `{setting}` for {}, because the tombstone list has it", name(key))
+        }
+        SuccessionNote::ForbidRestored { scope, id, listed_id } => format!(
+            "the tombstone list has the policy {listed_id} on {scope}, so its `forbid` statements \
+             were stored as the policy {id}"
+        ),
+        SuccessionNote::ForbidOverQuota { scope, listed_id } => format!(
+            "{scope} has no room for the `forbid` policy {listed_id} of the tombstone list, so its \
+             namespace is frozen: make room, add the policy, and run `strongroom namespace thaw`"
+        ),
         SuccessionNote::ErasureUnproven { key, erased, stays_scheduled } => {
             let erased: Vec<_> = erased.iter().map(ToString::to_string).collect();
             format!(

@@ -9,7 +9,7 @@ use model::{
     AccessTombstones, Cluster, Compromise, MaterialId, Phase, Principal, Revocation, Tombstone,
     TombstoneState, Tombstones,
 };
-use model_types::{ClusterId, KeyId, Lineage, Serial, Time, Version};
+use model_types::{ClusterId, KeyId, Lineage, Name, Namespace, Scope, Serial, Time, Version};
 
 use super::shared::text;
 use crate::logging::print_stderr;
@@ -146,5 +146,41 @@ fn parse_access(list: &wire::AccessTombstones) -> Option<AccessTombstones> {
         revoked_certificates: certificates.collect::<Option<_>>()?,
         public_key_hashes: hashes.collect::<Result<_, _>>().ok()?,
         rules: list.rules.clone().map(FromIterator::from_iter),
+        restrictions: match &list.restrictions {
+            Some(listed) => Some(parse_restrictions(listed)?),
+            None => None,
+        },
+    })
+}
+
+fn parse_restrictions(listed: &wire::ListedRestrictions) -> Option<model::ListedRestrictions> {
+    let keys = listed.keys.iter().map(|key| {
+        Some(model::KeyRestrictions {
+            key: KeyId::parse(&key.key_id)?,
+            is_policy_only: key.policy_only,
+            deletion_protection: key.deletion_protection,
+        })
+    });
+    let revoked = listed.revoked_bootstrap_keys.iter().map(FromHex::from_hex);
+    Some(model::ListedRestrictions {
+        keys: keys.collect::<Option<_>>()?,
+        policies: listed.policies.iter().map(parse_policy).collect::<Option<_>>()?,
+        revoked_bootstrap_keys: revoked.collect::<Result<_, _>>().ok()?,
+    })
+}
+
+fn parse_policy(listed: &wire::ForbidPolicy) -> Option<model::ForbidPolicy> {
+    let id = Name::new(&listed.id).ok()?;
+    let parsed = policy::Policy::parse(Scope::Cluster, id.clone(), &listed.text);
+    Some(model::ForbidPolicy {
+        namespace: listed.namespace.as_ref().map(Namespace::new).transpose().ok()?,
+        key: match &listed.key_id {
+            Some(id) => Some(KeyId::parse(id)?),
+            None => None,
+        },
+        id,
+        text: listed.text.clone(),
+        forbids: parsed.forbids_text(),
+        singles_out: parsed.statements().iter().any(policy::Statement::is_targeted_forbid),
     })
 }

@@ -179,7 +179,7 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, InvalidValue> {
 
 fn headers(text: &str) -> Result<HeaderMap, InvalidValue> {
     let parse = |(name, value): (String, String)| {
-        let mut value = HeaderValue::try_from(value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         Some((HeaderName::try_from(name).ok()?, value))
     };

@@ -48,6 +48,7 @@ pub(super) struct AssembledNode {
     pub(super) certificates: CertificateService,
     pub(super) access: AccessService,
     pub(super) audit: AuditService,
+    pub(super) pipeline: Pipeline,
     pub(super) cluster: ClusterServices,
     pub(super) backups: ScheduledBackups,
     pub(super) doctor: Doctor,
@@ -217,6 +218,7 @@ pub(super) async fn assemble(
         services,
     );
     Ok(AssembledNode {
+        pipeline,
         local_membership: local,
         roster,
         replica,

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
 use model_types::LongWait;
+use pipeline::Pipeline;
 use signing_tokens::HelperCommand;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -155,6 +156,9 @@ pub(super) fn serve(
     tasks.spawn(once_migrated(keys.clone().run_maintenance().boxed()));
     tasks.spawn(once_migrated(member.certificates.clone().run_revocation_lists().boxed()));
     tasks.spawn(once_migrated(member.access.clone().run_background_tasks().boxed()));
+    let Pipeline { local: state, system, .. } = &member.pipeline;
+    let redaction = approval_service::redact_stored_requests(state.clone(), system.clone());
+    tasks.spawn(once_migrated(redaction.boxed()));
     if node.config.tls.is_none() {
         let certificates = cluster.certificates.clone();
         let stop = tasks_stop.clone();

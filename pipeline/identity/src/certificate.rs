@@ -49,6 +49,7 @@ pub fn verify_chain(
     let subject = names::subject(&leaf, rules).ok_or(CredentialError::Subject)?;
     Ok(Identity {
         groups: groups_of(&subject, Vec::new(), patterns)?,
+        lacks_groups_claim: false,
         subject,
         mfa: false,
         issued_at: validity(&leaf).start,

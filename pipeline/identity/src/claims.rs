@@ -50,6 +50,10 @@ pub(crate) fn identity(
     Ok(Identity {
         subject: subject.to_owned(),
         groups: groups_of(subject, claimed, patterns)?,
+        lacks_groups_claim: rules
+            .groups_claim
+            .as_ref()
+            .is_some_and(|name| claim(claims, name).is_null()),
         mfa: json::strings(&claims["amr"]).any(|method| rules.mfa_amr.contains(method))
             || claims["acr"].as_str().is_some_and(|class| rules.mfa_acr.contains(class)),
         issued_at,

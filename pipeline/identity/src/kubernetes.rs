@@ -56,6 +56,7 @@ pub fn parse_review_response(
     service_account(Identity {
         subject: subject.to_owned(),
         groups: groups_of(subject, Vec::new(), patterns)?,
+        lacks_groups_claim: false,
         mfa: false,
         issued_at: now,
         valid_from: now,

@@ -1,7 +1,7 @@
 //! The identity in a verified credential, and the limits on its subject and groups.
 
 use model_types::Time;
-use model_types::issuer::GroupPatterns;
+use model_types::issuer::{GroupPatterns, UNKNOWN_GROUPS};
 use model_types::limits::{GROUPS_BYTES_MAX, GROUPS_MAX, SUBJECT_NAME_MAX};
 use model_types::text::is_plain_line;
 
@@ -14,6 +14,8 @@ pub struct Identity {
     /// The caller's group names, sorted and deduplicated, as `<name>` rather than
     /// `<issuer>/<name>`.
     pub groups: Vec<String>,
+    /// The JWT lacks the issuer's groups claim, so `groups` has only those that follow from the subject.
+    pub lacks_groups_claim: bool,
     pub mfa: bool,
     pub issued_at: Time,
     /// The first moment at which the credential is accepted.
@@ -22,6 +24,14 @@ pub struct Identity {
     pub valid_until: Time,
     /// The latest expiry of a session that is created from this credential.
     pub session_until: Time,
+}
+
+impl Identity {
+    /// Returns the groups as a session stores them.
+    pub fn stored_groups(&self) -> Vec<String> {
+        let marker = self.lacks_groups_claim.then(|| UNKNOWN_GROUPS.to_owned());
+        marker.into_iter().chain(self.groups.iter().cloned()).collect()
+    }
 }
 
 fn is_name(text: &str) -> bool {

@@ -117,7 +117,9 @@ impl VerdictCache {
         }
 
         let mut verdict = Verdict::new(query, Some(outcome), plan.needs.mentions, evaluated);
+        // Cedar's own authorizer has no unknown memberships.
         if is_hit
+            && !query.caller.has_unknown_groups()
             && self.should_cross_check(query.context.now)
             && !reference::agrees(query, &verdict)
         {

@@ -20,11 +20,24 @@ pub struct Caller {
     id: String,
     name: String,
     groups: Vec<String>,
+    unknown_groups: Option<UnknownGroups>,
     method: AuthMethod,
     mfa: bool,
     /// A hash of the other fields, for cache keys. It is computed lazily because decisions by roles
     /// alone do not need it.
     digest: OnceLock<[u8; 32]>,
+}
+
+/// The groups in which a caller may be, because their JWT lacked the groups claim. They are all
+/// groups of the issuer, except those that follow from a subject.
+#[derive(Clone, Debug)]
+pub struct UnknownGroups {
+    /// `<issuer>/`.
+    pub prefix: String,
+    /// The Cedar ids of the groups that the issuer's patterns assign.
+    pub by_subject: Vec<String>,
+    /// Whether `ns:<namespace>` follows from the subject too, as for a Kubernetes service account.
+    pub has_namespace_groups: bool,
 }
 
 impl Caller {
@@ -40,7 +53,35 @@ impl Caller {
     ) -> Self {
         groups.sort_unstable();
         groups.dedup();
-        Self { kind, id, name, groups, method, mfa, digest: OnceLock::new() }
+        Self { kind, id, name, groups, unknown_groups: None, method, mfa, digest: OnceLock::new() }
+    }
+
+    #[must_use]
+    pub fn with_unknown_groups(self, unknown_groups: Option<UnknownGroups>) -> Self {
+        Self { unknown_groups, digest: OnceLock::new(), ..self }
+    }
+
+    /// Returns a copy that is in `assumed` too, and in no other group.
+    pub(crate) fn assuming(&self, assumed: Vec<String>) -> Self {
+        let groups = [assumed, self.groups.clone()].concat();
+        Self::new(self.kind, self.id.clone(), self.name.clone(), groups, self.method, self.mfa)
+    }
+
+    pub fn has_unknown_groups(&self) -> bool {
+        self.unknown_groups.is_some()
+    }
+
+    /// Whether the caller is in the group, or their credential does not say.
+    pub fn may_be_in(&self, group: &str) -> bool {
+        self.is_in(group) || self.is_unknown(group)
+    }
+
+    pub(crate) fn is_unknown(&self, group: &str) -> bool {
+        let Some(unknown) = &self.unknown_groups else { return false };
+        let Some(name) = group.strip_prefix(&unknown.prefix) else { return false };
+        let follows_from_subject = unknown.by_subject.iter().any(|known| known == group)
+            || (unknown.has_namespace_groups && name.starts_with("ns:"));
+        !follows_from_subject && !self.is_in(group)
     }
 
     pub fn kind(&self) -> PrincipalKind {
@@ -51,7 +92,7 @@ impl Caller {
         &self.id
     }
 
-    /// Returns the caller's groups, sorted and deduplicated.
+    /// Returns the caller's known groups, sorted and deduplicated.
     pub fn groups(&self) -> &[String] {
         &self.groups
     }
@@ -80,6 +121,14 @@ impl Caller {
             for text in [&self.id, &self.name].into_iter().chain(&self.groups) {
                 hash.update(text.len().to_le_bytes());
                 hash.update(text);
+            }
+            if let Some(unknown) = &self.unknown_groups {
+                hash.update(usize::MAX.to_le_bytes());
+                hash.update([unknown.has_namespace_groups.into()]);
+                for text in [&unknown.prefix].into_iter().chain(&unknown.by_subject) {
+                    hash.update(text.len().to_le_bytes());
+                    hash.update(text);
+                }
             }
             hash.finalize().into()
         })

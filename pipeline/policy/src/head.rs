@@ -54,6 +54,12 @@ impl PrincipalMatcher {
         }
     }
 
+    /// Like [`Self::matches`], but an unknown group membership counts.
+    pub(crate) fn may_match(&self, caller: &Caller) -> bool {
+        let Self::Group(kind, id) = self else { return self.matches(caller) };
+        kind.is_none_or(|kind| kind == caller.kind()) && caller.may_be_in(id)
+    }
+
     pub(crate) fn matches(&self, caller: &Caller) -> bool {
         match self {
             Self::Any => true,

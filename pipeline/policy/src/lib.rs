@@ -5,7 +5,8 @@
 //! and resource constraints match (the *slice*), and [`VerdictCache`] caches the results. The caller
 //! must enforce frozen namespaces.
 //!
-//! Unlike in standard Cedar, a `forbid` whose evaluation fails denies the request.
+//! Unlike in standard Cedar, a `forbid` whose evaluation fails denies the request. So does one that
+//! depends on a group membership that the caller's credential does not state.
 #![forbid(unsafe_code)]
 
 mod attributes;
@@ -32,11 +33,12 @@ mod statement;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod unknown_groups;
 mod verdict;
 
 pub use attributes::AttributeSet;
 pub use cache::VerdictCache;
-pub use caller::{Caller, PrincipalKind};
+pub use caller::{Caller, PrincipalKind, UnknownGroups};
 pub use check::{SCHEMA, check};
 pub use context::{Context, aad_members};
 pub use effects::{EffectDenial, check_effect};

@@ -3,7 +3,7 @@
 use model_types::{Name, Right, Scope};
 use sha2::{Digest, Sha256};
 
-use crate::statement::Statement;
+use crate::statement::{Effect, Statement};
 use crate::syntax;
 
 /// A stored policy and its parsed statements.
@@ -58,6 +58,18 @@ impl Policy {
     /// Returns the policy's statements in source order.
     pub fn statements(&self) -> &[Statement] {
         &self.statements
+    }
+
+    /// Returns the text without its `permit` statements. An unreadable policy, which denies, is
+    /// returned whole.
+    pub fn forbids_text(&self) -> String {
+        let is_forbid = |statement: &&Statement| statement.effect() == Effect::Forbid;
+        if self.statements.iter().all(|statement| is_forbid(&statement)) {
+            return self.text.clone();
+        }
+        let forbids = self.statements.iter().filter(is_forbid);
+        let sources = forbids.filter_map(|statement| statement.cedar.loc()?.snippet());
+        sources.collect::<Vec<_>>().join("\n")
     }
 
     /// Returns the name that identifies this policy in audit records.

@@ -123,6 +123,12 @@ impl Statement {
         if !self.is_conditional() {
             return Some(true);
         }
+        if query.caller.has_unknown_groups() {
+            let Some(caller) = self.worst_case(query.caller) else {
+                return Some(self.effect() == crate::Effect::Forbid);
+            };
+            return self.conditions_hold(&AccessQuery { caller: &caller, ..*query });
+        }
         let entities = query.entities(self.needs);
         query.with_evaluator(&entities, self.needs, |evaluator| self.evaluate(evaluator))
     }

@@ -108,7 +108,12 @@ impl Slice {
             for &StatementIndex { level, policy, statement } in &self.statements {
                 let rules = query.rules_at(level).expect("the slice was made of these rules");
                 let statement = &rules.policies()[policy].statements()[statement];
-                match statement.evaluate(evaluator) {
+                let holds = if query.caller.has_unknown_groups() && statement.names_group() {
+                    statement.conditions_hold(query)
+                } else {
+                    statement.evaluate(evaluator)
+                };
+                match holds {
                     Some(true) => {
                         entries.push(MatchEntry { level, policy, kind: match_kind(statement) });
                     }

@@ -115,9 +115,18 @@ impl Statement {
         self.rights.iter()
     }
 
-    /// Whether the statement's principal constraint matches the caller.
+    /// Whether the statement's principal constraint matches the caller. An unknown group membership
+    /// matches only in a `forbid`.
     pub fn matches_principal(&self, caller: &Caller) -> bool {
-        self.principals.matches(caller)
+        match self.effect {
+            Effect::Permit => self.principals.matches(caller),
+            Effect::Forbid => self.principals.may_match(caller),
+        }
+    }
+
+    /// Whether the statement's conditions name a group.
+    pub(crate) fn names_group(&self) -> bool {
+        self.literals.iter().any(|literal| matches!(literal, PrincipalMatcher::Group(..)))
     }
 
     /// Whether the statement's resource constraint matches `resource`.
@@ -135,9 +144,9 @@ impl Statement {
         self.needs.mentions.public()
     }
 
-    /// Whether the statement's conditions name the caller or one of the caller's groups.
+    /// Whether the statement's conditions name the caller or a group that the caller may be in.
     pub fn names_caller(&self, caller: &Caller) -> bool {
-        self.literals.iter().any(|literal| literal.matches(caller))
+        self.literals.iter().any(|literal| literal.may_match(caller))
     }
 
     /// Whether this is a `forbid` that can apply to some callers but not to others.

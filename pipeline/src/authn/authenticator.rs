@@ -16,6 +16,7 @@ use model_types::issuer::{IssuerKind, SubjectType};
 use model_types::{AuthMethod, MachineId, Name, Network, Time};
 use sha2::{Digest, Sha256};
 
+use crate::authn::caller::issued_subject;
 use crate::authn::caller::{Caller, VerifiedCredential, subject};
 use crate::authn::credential::{Credential, digests};
 use crate::authz::tracking_view::TrackingView;
@@ -109,7 +110,7 @@ impl Authenticator<'_> {
             None => {
                 let details = require_present(view::token_details(self.view, token.id)?)?;
                 self.check_not_suspended(&CredentialId::Token(token.id))?;
-                let subject = token_subject(token, &details);
+                let subject = self.token_subject(token, &details)?;
                 self.cache.tokens.put(token.id, (Arc::new(details), subject))
             }
         };
@@ -138,6 +139,23 @@ impl Authenticator<'_> {
             parent,
             expires_at,
             ..self.principal_caller(principal, subject, issued_at)?
+        })
+    }
+
+    fn token_subject(
+        &self,
+        token: &Token,
+        details: &TokenDetails,
+    ) -> Result<Arc<policy::Caller>, AuthenticationFailure> {
+        let Some(Session { principal, groups, method, mfa, .. }) = &details.session else {
+            return Ok(subject(&Principal::Token(token.id), &token.name, AuthMethod::Token, false));
+        };
+        // The result is cached, which is safe because a session ends when its issuer changes.
+        Ok(match principal.issuer() {
+            Some(name) => {
+                issued_subject(principal, &self.issuer(name)?.1.config, groups, *method, *mfa)
+            }
+            None => subject(principal, "", *method, *mfa),
         })
     }
 
@@ -174,7 +192,7 @@ impl Authenticator<'_> {
         self.check_source(&secret.source)?;
         self.check_machine(secret.machine)?;
         let principal = Principal::Machine(secret.machine);
-        let subject = subject(&principal, ("", &[]), AuthMethod::Machine, false);
+        let subject = subject(&principal, "", AuthMethod::Machine, false);
         self.principal_caller(principal, subject, secret.created_at)
     }
 
@@ -229,7 +247,7 @@ impl Authenticator<'_> {
         } else if let Principal::Machine(id) = principal {
             self.check_machine(id)?;
         }
-        let subject = subject(&principal, (&name, &[]), method, false);
+        let subject = subject(&principal, &name, method, false);
         Ok(Caller { expires_at, ..self.principal_caller(principal, subject, created_at)? })
     }
 
@@ -408,7 +426,13 @@ fn verified_credential(
         SubjectType::User => Principal::User(name.clone(), identity.subject.clone()),
         SubjectType::Service => Principal::Service(name.clone(), identity.subject.clone()),
     };
-    let subject = subject(&principal, ("", &identity.groups), auth_method(kind), identity.mfa);
+    let subject = issued_subject(
+        &principal,
+        config,
+        &identity.stored_groups(),
+        auth_method(kind),
+        identity.mfa,
+    );
     let origin =
         SessionOrigin { issuer: name, configured, key, digests, issued_at: identity.issued_at };
     VerifiedCredential {
@@ -425,13 +449,6 @@ pub(crate) fn auth_method(kind: IssuerKind) -> AuthMethod {
     match kind {
         IssuerKind::Jwt | IssuerKind::Kubernetes => AuthMethod::Jwt,
         IssuerKind::Certificate => AuthMethod::Certificate,
-    }
-}
-
-fn token_subject(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
-    match &details.session {
-        Some(it) => subject(&it.principal, ("", &it.groups), it.method, it.mfa),
-        None => subject(&Principal::Token(token.id), (&token.name, &[]), AuthMethod::Token, false),
     }
 }
 

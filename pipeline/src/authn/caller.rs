@@ -5,9 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use identity::Identity;
+use model::IssuerConfig;
 use model::{Principal, SessionOrigin, TokenDetails};
+use model_types::issuer::{IssuerKind, UNKNOWN_GROUPS};
 use model_types::{AuthMethod, Namespace, Revision, Roles, Scope, Time, TokenId, TokenRole};
 use policy::PrincipalKind;
+use policy::UnknownGroups;
 
 /// The authenticated sender of a request.
 #[derive(Clone, Debug)]
@@ -61,6 +64,14 @@ impl Caller {
                 self.subject.groups().contains(&format!("{issuer}/{name}"))
             }
         })
+    }
+
+    /// Returns the caller's groups as a grant or an approval stores them: without `<issuer>/`, and
+    /// with [`UNKNOWN_GROUPS`] if there may be others.
+    pub fn stored_groups(&self) -> Vec<String> {
+        let marker = self.subject.has_unknown_groups().then_some(UNKNOWN_GROUPS);
+        let known = self.subject.groups().iter().filter_map(|id| Some(id.split_once('/')?.1));
+        marker.into_iter().chain(known).map(str::to_owned).collect()
     }
 
     /// The principal from which this caller's token descends, or else the caller itself.
@@ -137,18 +148,36 @@ impl FromIterator<(Scope, TokenRole)> for DirectRoles {
 /// The reserved issuer name under which machine identities appear in policies.
 pub const MACHINE_ISSUER: &str = "machine";
 
-/// Converts a principal to its form in Cedar policies. Pass `groups` as plain names, without the
-/// `<issuer>/` prefix.
+/// Converts a principal without groups to its form in Cedar policies. `name` is a token's name.
 pub(crate) fn subject(
     principal: &Principal,
-    (name, groups): (&str, &[String]),
+    name: &str,
     method: AuthMethod,
     mfa: bool,
 ) -> Arc<policy::Caller> {
     let (kind, id) = policy_principal(principal);
-    let qualify = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
-    let groups = principal.issuer().into_iter().flat_map(qualify).collect();
-    Arc::new(policy::Caller::new(kind, id, name.to_owned(), groups, method, mfa))
+    Arc::new(policy::Caller::new(kind, id, name.to_owned(), Vec::new(), method, mfa))
+}
+
+/// Like [`subject`], for a principal of the issuer with `config`. `groups` is a stored list.
+pub(crate) fn issued_subject(
+    principal: &Principal,
+    config: &IssuerConfig,
+    groups: &[String],
+    method: AuthMethod,
+    mfa: bool,
+) -> Arc<policy::Caller> {
+    let (kind, id) = policy_principal(principal);
+    let prefix = format!("{}/", principal.issuer().map_or("", |issuer| issuer.as_str()));
+    let qualify = |group: &String| format!("{prefix}{group}");
+    let known = groups.iter().filter(|group| *group != UNKNOWN_GROUPS).map(qualify).collect();
+    let unknown = groups.iter().any(|group| group == UNKNOWN_GROUPS).then(|| UnknownGroups {
+        by_subject: config.patterns.values().map(qualify).collect(),
+        has_namespace_groups: config.kind == IssuerKind::Kubernetes,
+        prefix: prefix.clone(),
+    });
+    let caller = policy::Caller::new(kind, id, String::new(), known, method, mfa);
+    Arc::new(caller.with_unknown_groups(unknown))
 }
 
 /// Returns the kind and id of a principal's Cedar entity.

@@ -26,7 +26,7 @@ impl ObservedGroups {
         }
         let mut waiting = self.waiting();
         if waiting.len() < WAITING_MAX {
-            waiting.insert(verified.principal.clone(), verified.identity.groups.clone());
+            waiting.insert(verified.principal.clone(), verified.identity.stored_groups());
             verified.groups_recorded.store(true, Relaxed);
         }
     }

@@ -24,6 +24,7 @@ use policy::{AttributeSet, Context, Verdict};
 
 use self::grants::GrantSearch;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck, auth_method};
+use crate::authn::caller::issued_subject;
 use crate::authn::caller::{Caller, subject};
 use crate::authz::resource::ProtectedResource;
 use crate::authz::tracking_view::TrackingView;
@@ -310,6 +311,7 @@ impl<'a> AuthorizationContext<'a> {
     ) -> Result<Option<Caller>, Error> {
         let authenticator =
             Authenticator { cache: self.cache, view: self.view, source: SourceCheck::Anywhere };
+        let mut body = None;
         let default_method = match principal {
             Principal::Token(id) => {
                 let token = view::token(self, *id)?;
@@ -319,13 +321,18 @@ impl<'a> AuthorizationContext<'a> {
             Principal::Machine(id) => view::machine(self, *id)?.map(|_| AuthMethod::Machine),
             Principal::User(issuer, _) | Principal::Service(issuer, _) => {
                 let Some(issuer) = view::issuer(self, issuer)? else { return Ok(None) };
+                body = Some(self.issuer_body(&issuer)?);
                 let is_suspended = self.is_suspended(&model::CredentialId::Issuer(issuer.name))?;
                 (!is_suspended).then(|| auth_method(issuer.kind))
             }
             Principal::Cluster | Principal::Unrecognized(_) => None,
         };
         let Some(default_method) = default_method else { return Ok(None) };
-        let subject = subject(principal, ("", groups), method.unwrap_or(default_method), mfa);
+        let login_method = method.unwrap_or(default_method);
+        let subject = match body {
+            Some(body) => issued_subject(principal, &body.config, groups, login_method, mfa),
+            None => subject(principal, "", login_method, mfa),
+        };
         let caller = authenticator.principal_caller(principal.clone(), subject, Time(u64::MAX));
         // A machine with a certificate is usually a KMIP client.
         let has_registered_certificate =

@@ -72,8 +72,7 @@ permit_kinds! {
     ChangeCluster, changes = true: RunCluster | ManageAudit;
     MakeBackup, changes = false: RunCluster;
     ReadAudit, changes = false: ReadAuditLog;
-    /// Allows reading audit sinks and witnesses. Their URLs often contain credentials, so
-    /// auditors see only the hosts of sinks.
+    /// Allows reading audit sinks and witnesses.
     ReadSinks, changes = false: ManageAudit;
 }
 

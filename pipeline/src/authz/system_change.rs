@@ -74,6 +74,8 @@ system_changes! {
     PublishCrl, RevokeThroughAcme,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,
+    // Removal of the plaintext secrets that earlier releases stored.
+    EncryptAuditUrl, RedactApproval,
 }
 
 /// Creates a key for the cluster's own use. The key is always put in the system namespace.

@@ -333,7 +333,7 @@ impl<'a> EscalationCheck<'a> {
                 // be safe, assume that this user belongs to every group of their identity provider.
                 let is_of_issuer =
                     |it: &Principal| *it != caller.principal && it.issuer() == Some(issuer);
-                Ok(caller.subject.groups().contains(&format!("{issuer}/{name}"))
+                Ok(caller.subject.may_be_in(&format!("{issuer}/{name}"))
                     || self.persons.iter().any(is_of_issuer))
             }
         }

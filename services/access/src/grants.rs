@@ -234,13 +234,7 @@ fn parse(authz: &AuthorizationContext<'_>, new: &values::CreateGrant) -> Result<
             "`expires_at` must be in the future, and after `not_before`",
         ));
     }
-    // The subject has each group as `<issuer>/<name>`.
-    let groups = caller
-        .subject
-        .groups()
-        .iter()
-        .filter_map(|it| Some(it.split_once('/')?.1.to_owned()))
-        .collect();
+    let groups = caller.stored_groups();
     let mut grant = Grant {
         revision: Revision::default(),
         id: GrantId([0; 32]),

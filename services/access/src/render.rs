@@ -14,7 +14,8 @@ pub(crate) fn networks(networks: &[Network]) -> Vec<String> {
 }
 
 pub(crate) fn groups(principal: &Principal, groups: &[String]) -> Vec<String> {
-    let issued = |issuer| groups.iter().map(move |group| format!("group:{issuer}/{group}"));
+    let known = || groups.iter().filter(|group| *group != model_types::issuer::UNKNOWN_GROUPS);
+    let issued = |issuer| known().map(move |group| format!("group:{issuer}/{group}"));
     principal.issuer().into_iter().flat_map(issued).collect()
 }
 

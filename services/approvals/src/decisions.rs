@@ -43,12 +43,7 @@ impl ApprovalService {
             }
             let caller = authz.caller();
             let source = authz.request().origin.source;
-            let groups = caller
-                .subject
-                .groups()
-                .iter()
-                .filter_map(|group| Some(group.split_once('/')?.1.to_owned()))
-                .collect();
+            let groups = caller.stored_groups();
             let method = caller.subject.method();
             let mfa = caller.subject.mfa();
             let comment = decision.comment.clone();

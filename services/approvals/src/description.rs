@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{Effect, Time};
+use model::{Records, view};
+use model_types::{ApprovalId, Effect, Time};
 use pipeline::{Error, OriginalRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 const BYTES_MAX: usize = 64 << 10;
 /// The fields of request bodies that hold key material or a credential, as JSON pointers.
-const SECRET_FIELDS: [&str; 6] = [
+const SECRET_FIELDS: [&str; 7] = [
     "/key_material",
     "/sealed",
     "/backup",
+    "/options/url",
     "/options/secret",
     "/options/authorization",
     "/options/client_secret",
@@ -53,27 +55,19 @@ pub(crate) fn describe(
         Some(OriginalRequest { method, path, body, .. }) => {
             let text =
                 Some(body.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty());
-            let mut body = text
+            let body = text
                 .map(serde_json::from_str::<Value>)
                 .transpose()
                 .map_err(|_| Error::Invalid("the body must be JSON".into()))?;
-            let mut secret_fields = possible_secret_fields(body.as_ref());
-            secret_fields.retain(|pointer| {
-                let field = body
-                    .as_mut()
-                    .and_then(|body| body.pointer_mut(pointer))
-                    .filter(|field| !field.is_null());
-                field.map(|field| *field = "(secret)".into()).is_some()
-            });
             RequestDescription {
                 method: Some(method.clone()),
                 path: Some(path.clone()),
                 body,
-                secret_fields,
                 ..RequestDescription::default()
             }
         }
     };
+    description.redact();
     description.reason = reason.filter(|text| !text.trim().is_empty()).map(str::to_owned);
     if !effects.is_empty() {
         let names: Vec<_> = effects.iter().map(|effect| effect.as_str()).collect();
@@ -82,8 +76,7 @@ pub(crate) fn describe(
     if let Some(at) = key_expires_at {
         description.details.insert("key_expires_at".into(), values::Time(at.0).to_string());
     }
-    let text =
-        serde_json::to_string(&description).map_err(|error| Error::Internal(error.to_string()))?;
+    let text = description.to_json()?;
     if text.len() > BYTES_MAX {
         return Err(Error::Invalid(
             format!(
@@ -96,16 +89,50 @@ pub(crate) fn describe(
     Ok(text)
 }
 
-/// Returns [`SECRET_FIELDS`], and a pointer to the material of each version in a migration.
-fn possible_secret_fields(body: Option<&Value>) -> Vec<String> {
-    let versions = body.and_then(|body| body["versions"].as_array()).map_or(0, Vec::len);
-    let of_versions = (0..versions).map(|index| format!("/versions/{index}/sealed"));
-    SECRET_FIELDS.into_iter().map(str::to_owned).chain(of_versions).collect()
+impl RequestDescription {
+    /// Parses a stored description, and returns whether an earlier release had left a secret in it.
+    pub(crate) fn read(records: &dyn Records, id: ApprovalId) -> Result<(Self, bool), Error> {
+        let mut stored: Self = serde_json::from_slice(&view::approval_description(records, id)?)
+            .map_err(|error| Error::Internal(format!("a stored request is unreadable: {error}")))?;
+        let had_secret = stored.redact();
+        Ok((stored, had_secret))
+    }
+
+    pub(crate) fn to_json(&self) -> Result<String, Error> {
+        serde_json::to_string(self).map_err(|error| Error::Internal(error.to_string()))
+    }
+
+    /// Removes the secrets from the body, and returns whether it had any.
+    fn redact(&mut self) -> bool {
+        let Some(body) = &mut self.body else { return false };
+        let of_each = |list: &str, field: &str| -> Vec<_> {
+            let count = body[list].as_array().map_or(0, Vec::len);
+            (0..count).map(|index| format!("/{list}/{index}/{field}")).collect()
+        };
+        let fixed = SECRET_FIELDS.map(str::to_owned).into_iter();
+        let pointers =
+            fixed.chain(of_each("versions", "sealed")).chain(of_each("witnesses", "url"));
+        let before = self.secret_fields.len();
+        for pointer in pointers {
+            let Some(field) = body.pointer_mut(&pointer) else { continue };
+            let shown = match field.as_str() {
+                Some(url) if pointer.ends_with("/url") => values::audit::redact_url(url),
+                _ => "(secret)".to_owned(),
+            };
+            // A URL without a path is public, and is executed as it is.
+            let is_public = field.is_null() || (pointer.ends_with("/url") && *field == shown);
+            if !is_public && !self.secret_fields.contains(&pointer) {
+                *field = shown.into();
+                self.secret_fields.push(pointer);
+            }
+        }
+        self.secret_fields.len() > before
+    }
 }
 
 #[test]
 fn secrets_are_left_out_and_everything_else_is_kept() {
-    let body = "\u{feff}{\"kind\": \"webhook\", \"options\": {\"url\": \"u\", \"secret\": \"hunter2\", \"authorization\": null}}\r\n";
+    let body = "\u{feff}{\"kind\": \"webhook\", \"options\": {\"url\": \"https://a/hunter3\", \"secret\": \"hunter2\", \"authorization\": null}}\r\n";
     let original = OriginalRequest {
         method: "POST".into(),
         path: "/v1/audit/sinks".into(),
@@ -114,7 +141,21 @@ fn secrets_are_left_out_and_everything_else_is_kept() {
     };
     let text = describe(Some(&original), Vec::new(), &[], None, None).unwrap();
     let described: RequestDescription = serde_json::from_str(&text).unwrap();
-    assert_eq!(described.secret_fields, ["/options/secret"]);
-    let expected = serde_json::json!({"kind": "webhook", "options": {"url": "u", "secret": "(secret)", "authorization": null}});
+    assert_eq!(described.secret_fields, ["/options/url", "/options/secret"]);
+    let expected = serde_json::json!({"kind": "webhook", "options": {"url": "https://a/...", "secret": "(secret)", "authorization": null}});
     assert_eq!(described.body, Some(expected));
+}
+
+#[test]
+fn a_request_of_an_earlier_release_is_redacted_once() {
+    let body = serde_json::json!({
+        "versions": [{"sealed": "AAAA"}],
+        "witnesses": [{"url": "https://a"}, {"url": "https://b/?token"}, {"url": "https://c/..."}],
+    });
+    let mut stored = RequestDescription { body: Some(body), ..RequestDescription::default() };
+    assert!(stored.redact());
+    assert_eq!(stored.secret_fields, ["/versions/0/sealed", "/witnesses/1/url"]);
+    let text = stored.to_json().unwrap();
+    assert!(!text.contains("AAAA") && !text.contains("token") && text.contains("https://b/..."));
+    assert!(!stored.redact());
 }

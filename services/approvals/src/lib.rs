@@ -5,6 +5,7 @@
 
 mod decisions;
 mod description;
+mod redaction;
 mod requests;
 mod rules;
 mod words;
@@ -13,6 +14,7 @@ use pipeline::{CallerRequests, LocalState};
 
 pub use decisions::Decision;
 pub use description::RequestDescription;
+pub use redaction::redact_stored_requests;
 pub use requests::{ApprovalDetails, VoteDetails};
 
 /// Manages approval rules and requests. Clones share the same state.

@@ -297,9 +297,7 @@ fn details(
         if let ApprovalTarget::Key(_, name) = target { Some(name.to_string()) } else { None }
     };
     let keys: Vec<_> = request.targets.iter().filter_map(key_name).collect();
-    let description = view::approval_description(authz, request.id)?;
-    let stored = serde_json::from_slice(&description)
-        .map_err(|error| Error::Internal(format!("a stored request is unreadable: {error}")))?;
+    let (stored, _) = crate::RequestDescription::read(authz, request.id)?;
     Ok(Some(ApprovalDetails {
         id: request.id,
         state,
@@ -309,7 +307,7 @@ fn details(
         parameters: words::parameters(&stored),
         key_use: Vec::new(),
         keys,
-        description: String::from_utf8_lossy(&description).into_owned(),
+        description: stored.to_json()?,
         hash: request.hash,
         requester: request.requester.to_string(),
         needed,

@@ -77,6 +77,7 @@ impl AuditService {
             let sink_positions = SinkPositions::default();
             let positions = async {
                 loop {
+                    log_and_sleep(self.encrypt_stored_urls().await, Duration::ZERO).await;
                     log_and_sleep(self.save_positions(&sink_positions).await, SLOW_POLL_INTERVAL)
                         .await;
                 }

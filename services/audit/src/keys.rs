@@ -1,6 +1,6 @@
 //! The audit log's internal keys, stored wrapped in the `_system` namespace. One signs checkpoints,
 //! one computes the HMACs that replace callers' AAD in audit records, and the others encrypt the
-//! credentials of audit sinks.
+//! credentials and URLs of audit sinks and witnesses.
 
 use std::sync::Arc;
 
@@ -29,15 +29,34 @@ impl AuditService {
     /// Loads the key for the HMACs that replace callers' AAD in audit records, and returns whether
     /// the key exists yet. Followers load it too, so that it is ready immediately after a failover.
     pub(crate) async fn load_tag_key(&self) -> Result<bool, Error> {
-        let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
-        if self.local.is_leader() && find()?.is_none() {
-            let (key, _) = self.generate_key(TAG_KEY, Algorithm::HmacSha256).await?;
-            self.system.commit(AddAuditKey { key, vkey: None }, commit_deadline()).await?;
+        if self.local.is_leader() {
+            self.ensure_key(TAG_KEY, Algorithm::HmacSha256).await?;
         }
-        let Some(key) = find()? else { return Ok(false) };
+        let Some(key) = self.find_key(TAG_KEY)? else { return Ok(false) };
         let secret = self.unwrap_key(&key).await?;
         self.recorder.set_tagger(Arc::new(HmacTagger(key.primary, TagKey::new(&secret))));
         Ok(true)
+    }
+
+    fn find_key(&self, name: &str) -> Result<Option<Key>, Error> {
+        self.read(|view| view::key(view, &Namespace::system(), name))
+    }
+
+    /// Creates an internal key unless it exists. Only the leader can.
+    pub(crate) async fn ensure_key(&self, name: &str, algorithm: Algorithm) -> Result<(), Error> {
+        if self.find_key(name)?.is_some() {
+            return Ok(());
+        }
+        let (key, _) = self.generate_key(name, algorithm).await?;
+        let created = self.system.commit(AddAuditKey { key, vkey: None }, commit_deadline()).await;
+        // A concurrent request may have created it first.
+        if self.find_key(name)?.is_some() { Ok(()) } else { created.map(drop) }
+    }
+
+    pub(crate) async fn unwrap_named_key(&self, name: &str) -> Result<(Key, SecretBytes), Error> {
+        let key = self.find_key(name)?.ok_or_else(missing_key_error)?;
+        let material = self.unwrap_key(&key).await?;
+        Ok((key, material))
     }
 
     /// Loads the checkpoint signing key, creating it if this audit log has none yet.

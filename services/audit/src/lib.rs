@@ -23,6 +23,7 @@ mod sinks;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod urls;
 mod witnesses;
 mod workers;
 

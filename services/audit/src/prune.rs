@@ -1,6 +1,8 @@
 //! Manual pruning of the audit log. Pruning records less than 90 days old requires operator
 //! signatures.
 
+use std::time::Duration;
+
 use merkle_log::{Hash, LeafHeader};
 use model::{PruneAudit, PruneCause, view};
 use model_types::Time;
@@ -8,10 +10,13 @@ use pipeline::{
     ChangeCluster, ChangeResponse, Error, OperatorConsent, ReadResponse, RequestContext,
 };
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 use trust::SafeguardOverride;
 
 use crate::retention::PROTECTED_AGE;
 use crate::service::AuditService;
+
+const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to delete the audit leaves below the index `before`.
 #[derive(Debug, Deserialize, Serialize)]
@@ -63,12 +68,29 @@ impl AuditService {
                 )?;
             }
             self.check_backfill_complete(before).await?;
+            self.await_archive(before, request.deadline).await?;
         }
         let result = self
             .requests
             .commit(request, permit, PruneAudit { before, cause: PruneCause::Asked { archived } })
             .await?;
         Ok(result.map(|()| before.max(log.minimum)))
+    }
+
+    /// Waits briefly until the audit archive has the records below `before`, if there is one that works.
+    async fn await_archive(&self, before: u64, deadline: Instant) -> Result<(), Error> {
+        let end = Instant::now() + deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        while self.replica.archive_progress().prunable(before) < before {
+            if Instant::now() >= end {
+                return Err(Error::WrongState(
+                    "some of these records are not yet in the backup destination's audit archive: \
+                     try again in a minute"
+                        .into(),
+                ));
+            }
+            sleep(ARCHIVE_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     async fn leaf_time(&self, leaf: u64) -> Option<Time> {

@@ -96,6 +96,13 @@ impl AuditService {
                     << level
             }
         };
+        // The log may exceed its allowance while it waits for the archive, but must not fill the disk.
+        let is_nearly_full = capacity.free < 2 * capacity.reserve;
+        let floor = if is_nearly_full {
+            floor
+        } else {
+            self.archived_segments(floor >> level, level) << level
+        };
         self.shared.floor.store(floor, Ordering::Relaxed);
         state.short_since =
             (floor > oldest).then(|| state.short_since.unwrap_or_else(Instant::now));
@@ -120,10 +127,7 @@ impl AuditService {
                 "the disks have no room for audit records, so cryptographic operations are \
                  rejected",
             ),
-            (
-                capacity.free < 2 * capacity.reserve,
-                "free disk space is less than twice the reserve",
-            ),
+            (is_nearly_full, "free disk space is less than twice the reserve"),
             (runs_out, "at the rate of the last hour, the disk will be full within a day"),
             (
                 self.healthy_witness_count()? < settings.witnesses_required as usize,
@@ -145,6 +149,11 @@ impl AuditService {
             .then_some("a sink or a witness is failing: see `audit status`");
         Ok(degraded_reason.or(undelivered).or((used_bytes > allowed / 2)
             .then_some("the audit log has used more than half of its disk allowance")))
+    }
+
+    /// Returns how many of the first `segments` need not wait for the audit archive.
+    fn archived_segments(&self, segments: u64, level: u32) -> u64 {
+        self.replica.archive_progress().prunable(segments << level) >> level
     }
 
     /// Counts the healthy witnesses: those that cosigned the newest checkpoint, or that cosigned or
@@ -180,7 +189,10 @@ impl AuditService {
         let first_needed = needed.map(|(_, leaf)| leaf >> level).fold(last, u64::min);
         let is_old = |segment| matches!(retention, Retention::For(age) if self.mark_before(segment + 1).at.plus(age) < head.end.at);
         for (segment, cause) in [
-            (first_retained(0..first_needed, is_old), PruneCause::Age),
+            (
+                self.archived_segments(first_retained(0..first_needed, is_old), level),
+                PruneCause::Age,
+            ),
             (for_space, PruneCause::Disk),
         ] {
             if segment << level > log.minimum {

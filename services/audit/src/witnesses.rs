@@ -10,6 +10,7 @@ use pipeline::{ChangeCluster, ChangeResponse, Error, ReadResponse, ReadSinks, Re
 
 use crate::peer_protocol::{DeliveryTarget, MemberReports};
 use crate::service::{AuditService, lock};
+use crate::urls::unredacted;
 use values::audit::{self, WitnessConfig};
 
 impl AuditService {
@@ -32,15 +33,22 @@ impl AuditService {
     ) -> Result<ChangeResponse<Vec<audit::Witness>>, Error> {
         let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
-        let result = self
-            .requests
-            .commit(request, permit, SetWitnesses(self.validate_witnesses(new)?))
-            .await?;
+        let stored = self.read(|view| view::witnesses(view))?.into_iter();
+        let stored: Vec<_> = stored.map(|(witness, _)| witness).collect();
+        let mut all = self.validate_witnesses(new, &stored)?;
+        for witness in all.iter_mut().filter(|new| stored.iter().all(|old| old.url != new.url)) {
+            witness.url = self.encrypt_url(&witness.url).await?;
+        }
+        let result = self.requests.commit(request, permit, SetWitnesses(all)).await?;
         let rendered = self.render_witnesses(&MemberReports::new())?;
         Ok(result.map(|()| rendered))
     }
 
-    fn validate_witnesses(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
+    fn validate_witnesses(
+        &self,
+        new: &[WitnessConfig],
+        stored: &[Witness],
+    ) -> Result<Vec<Witness>, Error> {
         if new.len() > WITNESSES_MAX {
             return Err(Error::Invalid(
                 format!("a cluster must have at most {WITNESSES_MAX} witnesses").into(),
@@ -57,7 +65,6 @@ impl AuditService {
             // A key in the C2SP signed-note format starts with a type byte, and witnesses publish
             // theirs as either "Ed25519" or "cosignature". Always store the second form.
             let vkey = cosigner_vkey(vkey.trim());
-            let url = url.clone();
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
                 invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
             })?;
@@ -74,8 +81,10 @@ impl AuditService {
             if url.len() > SINK_TEXT_MAX {
                 return Err(invalid("url", &format!("must have at most {SINK_TEXT_MAX} bytes")));
             }
-            Url::parse(&url, None, &self.options.hosts)
+            Url::parse(url, None, &self.options.hosts)
                 .map_err(|reason| invalid("url", &reason.to_string()))?;
+            let old = stored.iter().find(|old| old.vkey == vkey).map(|old| old.url.clone());
+            let url = unredacted(url.clone(), old).map_err(|reason| invalid("url", reason))?;
             if all.iter().any(|other| other.name == name || other.vkey == vkey) {
                 return Err(invalid(
                     "name",
@@ -95,7 +104,7 @@ impl AuditService {
         let rendered = all.map(|(Witness { name, url, vkey }, last)| audit::Witness {
             failure: DeliveryTarget::Witness(name.clone()).failure(reports, &self.local),
             name,
-            url,
+            url: audit::redact_url(&url),
             vkey,
             size: last.size,
             at: (last.size > 0).then_some(values::Time(last.at.0)),

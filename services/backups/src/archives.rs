@@ -11,6 +11,7 @@ mod plan;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,6 +36,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ROUND_DURATION: Duration = Duration::from_secs(20);
 /// The same limit for the round of a node that is stopping.
 const FLUSH_DURATION: Duration = Duration::from_secs(1);
+/// How often the archive is listed while pruning waits for it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Pruning stops waiting for a destination that has failed for this long.
+const FAILURE_DURATION_MAX: Duration = Duration::from_secs(30);
 const SERIES_DURATION: Duration = Duration::from_hours(7 * 24);
 /// Disk space that audit archives must leave free, on top of room for two backups, because key
 /// backups take priority. Capped at a quarter of the disk.
@@ -53,6 +58,8 @@ pub(crate) struct AuditArchiver {
     /// The files in the archive, while this node is the one that writes them.
     files: Mutex<Option<BTreeSet<AuditArchive>>>,
     is_current: AtomicBool,
+    /// Whether the last round failed.
+    has_failed: AtomicBool,
 }
 
 /// The audit log at the start of a round.
@@ -66,6 +73,7 @@ struct LogState {
 impl AuditArchiver {
     pub(crate) fn new(service: BackupService, schedule: Arc<BackupSchedule>) -> Self {
         let local = &service.handles.local;
+        service.handles.replica.archive_progress().set_archiving(schedule.audit);
         let random = local.environment().random_id().unwrap_or_default();
         Self {
             first_series: u64::from_be_bytes(std::array::from_fn(|at| random[at]))
@@ -77,6 +85,7 @@ impl AuditArchiver {
             pace: Mutex::default(),
             files: Mutex::default(),
             is_current: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
         }
     }
 
@@ -90,6 +99,55 @@ impl AuditArchiver {
         if !self.schedule.audit {
             return;
         }
+        tokio::join!(Box::pin(self.archive()), Box::pin(self.report_progress()));
+    }
+
+    /// Tells this node's pruning which records are archived, and whether to wait for the others.
+    async fn report_progress(&self) {
+        let progress = self.service.handles.replica.archive_progress();
+        let mut worked_at = Instant::now();
+        loop {
+            let mut is_working = !self.has_failed.load(Ordering::Relaxed);
+            let mut delay = POLL_INTERVAL;
+            if progress.is_awaited() {
+                let archived = self.first_unarchived().await;
+                is_working &= archived.inspect(|first| progress.set_archived(*first)).is_some();
+                delay = CHECK_INTERVAL;
+            }
+            if is_working {
+                worked_at = Instant::now();
+            }
+            progress.set_archiving(worked_at.elapsed() < FAILURE_DURATION_MAX);
+            sleep(delay).await;
+        }
+    }
+
+    /// Returns the oldest record that this node has and its destination lacks.
+    async fn first_unarchived(&self) -> Option<u64> {
+        let state = self.observe()?;
+        let files = self.list(&state, None).await.ok()?;
+        let (holes, leaves) = self.own_leaves(state.seen.size).await.ok()?;
+        let recipients = self.recipients_tag();
+        let plan = Plan { files: &files, recipients, series: 0, relies_on_any_series: true };
+        let missing = plan.missing(leaves, &holes, state.segment_leaves);
+        Some(missing.iter().map(|file| file.first).fold(state.seen.size, u64::min))
+    }
+
+    /// Returns the retained leaves below `end` that this node lacks, and all of them.
+    async fn own_leaves(&self, end: u64) -> Result<(Vec<Range<u64>>, Range<u64>), Error> {
+        let log = self.service.handles.replica.audit();
+        let read_holes = move |_: &BackupSchedule| {
+            let leaves = log.retained_range().start..end;
+            Ok((log.holes(leaves.clone()), leaves))
+        };
+        self.schedule.run_with_timeout(read_holes).await
+    }
+
+    fn recipients_tag(&self) -> u32 {
+        u32::from_be_bytes(std::array::from_fn(|at| self.recipients_hash[at]))
+    }
+
+    async fn archive(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
             let Some(state) = self.observe() else {
@@ -104,6 +162,7 @@ impl AuditArchiver {
             let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
             lock(&self.pace).finish(self.started_at.elapsed(), outcome);
             self.is_current.store(result.is_ok(), Ordering::Relaxed);
+            self.has_failed.store(result.is_err(), Ordering::Relaxed);
             let result = result.map(drop).map_err(|error| io::Error::other(error.to_string()));
             self.service.handles.cluster.report_audit_archive(result);
         }
@@ -167,7 +226,7 @@ impl AuditArchiver {
         is_stopping: bool,
     ) -> Result<Outcome, Error> {
         let deadline = Instant::now() + if is_stopping { FLUSH_DURATION } else { ROUND_DURATION };
-        let recipients = u32::from_be_bytes(std::array::from_fn(|at| self.recipients_hash[at]));
+        let recipients = self.recipients_tag();
         let own_kind = Kind::Part { recipients, series: round.series };
         let known = lock(&self.files).take().filter(|_| !round.checks_all);
         let last_written = known.iter().flatten().rfind(|file| file.kind == own_kind).copied();
@@ -188,12 +247,7 @@ impl AuditArchiver {
             None => self.list(state, None).await?,
         };
 
-        let log = self.service.handles.replica.audit();
-        let read_holes = move |_: &BackupSchedule| {
-            let leaves = log.retained_range().start..round.end;
-            Ok((log.holes(leaves.clone()), leaves))
-        };
-        let (holes, leaves) = self.schedule.run_with_timeout(read_holes).await?;
+        let (holes, leaves) = self.own_leaves(round.end).await?;
         let Round { series, .. } = round;
         let plan = Plan { files: &files, recipients, series, relies_on_any_series: is_stopping };
         let mut outcome = Outcome::Archived(round.end);

@@ -14,9 +14,7 @@ mod scaling;
 mod takeover;
 
 pub use admission::{AutoAdmission, AutoBootstrapStatus, GrantStatus};
-pub use config::{
-    AutoBootstrap, BootstrapConfigError, ExpectedMembers, OperatorAuthorization, auto_join_token_id,
-};
+pub use config::{AutoBootstrap, BootstrapConfigError, ExpectedMembers, OperatorAuthorization};
 pub use decision::{BootstrapStep, VolumeState, next_bootstrap_step};
 pub use greeting::GreetingServer;
 pub(crate) use greeting::handle_greeting;

@@ -45,7 +45,7 @@ pub use auto_bootstrap::{
     AutoAdmission, AutoBootstrap, AutoBootstrapStatus, BootstrapConfigError, BootstrapStep,
     ConnectionInfo, ExpectedMembers, GrantStatus, GreetingServer, OperatorAuthorization,
     OperatorTakeover, RejoinReason, RemovalDetector, TakeoverSignatures, TakeoverStatements,
-    TakeoverStatus, VolumeState, auto_join_token_id, next_bootstrap_step,
+    TakeoverStatus, VolumeState, next_bootstrap_step,
 };
 pub use backups::{BackupPeers, Backups};
 pub use bootstrap::{

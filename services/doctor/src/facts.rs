@@ -73,6 +73,8 @@ pub(crate) struct Facts {
     pub(crate) expiring_keys: (Vec<model::Key>, usize),
     /// The recent calls on keys that wait for their destruction, and the number of further ones.
     pub(crate) blocked_uses: (Vec<model::BlockedUse>, usize),
+    /// Raw keys with their number of messages in GCM, and the number of keys that are not named.
+    pub(crate) keys_near_limit: (Vec<(model::Key, u64)>, usize),
 }
 
 /// What the leader's status and the members report about the cluster.

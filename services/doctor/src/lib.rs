@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use backup_store::Drills;
 use model::{BackupRecord, CredentialId, Key, LifetimeKind, Principal, Records, Token, view};
-use model_types::{Namespace, Right, Scope, Time, TokenRole};
+use model_types::{Namespace, Right, Scope, Time};
 use pipeline::{AuthorizationContext, CallerRequests, Error, LocalState, RequestContext};
 use values::Findings;
 use x509_parser::pem::parse_x509_pem;
@@ -127,7 +127,7 @@ impl Doctor {
                 backup_before_use: view::backup_before_use(authz)?,
                 backup_before_use_stopped: view::backup_before_use_mode(authz)?.stop_reason(),
                 drills: Drills::read(authz, backups, self.local.now())?,
-                backup_targets: backups.map(|backups| backups.targets.clone()).unwrap_or_default(),
+                backup_targets: backups.map_or_default(|backups| backups.targets.clone()),
                 operator_threshold: report.operators.threshold,
                 operator_keys: may(Right::ShowOperators)?.then_some(report.operators.keys),
                 has_generated_operator: report.has_generated_operator,
@@ -156,6 +156,11 @@ impl Doctor {
                 pending_erasures,
                 unnamed_erasures,
                 expiring_keys: name_visible(authz, scan.keys.iter().cloned(), |key| key)?,
+                keys_near_limit: name_visible(
+                    authz,
+                    view::keys_near_gcm_limit(authz)?,
+                    |(key, _)| key,
+                )?,
                 blocked_uses: name_visible(
                     authz,
                     expiry::blocked_uses(authz, authz.now())?,
@@ -226,17 +231,12 @@ fn bootstrap_token(authz: &AuthorizationContext<'_>) -> Result<Option<BootstrapT
 }
 
 fn find_bootstrap_token(records: &dyn Records) -> Result<Option<Token>, Error> {
-    const NAME: &str = "bootstrap";
-    let is_bootstrap = |token: &Token| {
-        token.name == NAME
-            && token.expires_at.is_none()
-            && token.roles.iter().eq(TokenRole::FIRST_FOUR)
-    };
+    const NAME: &str = Token::BOOTSTRAP_NAME;
     let index = (&Namespace::default(), false);
     for id in view::token_ids(records, index, Some(NAME), BOOTSTRAP_CANDIDATES_MAX)? {
         let token = view::token(records, id)?.filter(|token| token.name == NAME);
         let Some(token) = token else { break };
-        if is_bootstrap(&token) && !view::is_suspended(records, &CredentialId::Token(id))? {
+        if token.is_bootstrap() && !view::is_suspended(records, &CredentialId::Token(id))? {
             return Ok(Some(token));
         }
     }

@@ -20,6 +20,9 @@ telemetry::metrics! {
     /// Keys and versions that wait for their destruction, and on which a call failed in the last 8
     /// days. Only on the leader.
     KEYS_BLOCKED: DynamicVec<Gauge> = "strongroom_keys_with_blocked_use";
+    /// Raw keys whose primary version has encrypted half of the 2^32 messages that GCM allows. Only
+    /// on the leader.
+    KEYS_NEAR_LIMIT: DynamicVec<Gauge> = "strongroom_keys_near_message_limit";
     /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
     CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
     /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
@@ -46,6 +49,7 @@ impl Doctor {
                     &CREDENTIALS_EXPIRING,
                     &KEYS_EXPIRING,
                     &KEYS_BLOCKED,
+                    &KEYS_NEAR_LIMIT,
                     &APPROVALS_WAITING,
                     &APPROVALS_OLDEST,
                 ] {
@@ -85,6 +89,7 @@ impl Doctor {
             .set(expiring.groups.iter().map(|group| group.count).sum::<usize>());
         KEYS_EXPIRING.of(&[]).set(expiring.keys.len());
         KEYS_BLOCKED.of(&[]).set(local.read(|view| crate::expiry::blocked_uses(view, now))?.len());
+        KEYS_NEAR_LIMIT.of(&[]).set(local.read(|view| view::keys_near_gcm_limit(view))?.len());
         Ok(())
     }
 }

@@ -60,6 +60,7 @@ fn healthy() -> Facts {
         backup_before_use_stopped: None,
         expiring_keys: (Vec::new(), 0),
         blocked_uses: (Vec::new(), 0),
+        keys_near_limit: (Vec::new(), 0),
         drills: Drills {
             cluster: Some(cluster),
             now: NOW,

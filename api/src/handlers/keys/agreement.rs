@@ -10,7 +10,10 @@ use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 
-pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+pub(crate) async fn agree(
+    dispatcher: Dispatcher<Services>,
+    mut call: RestRequest,
+) -> HandlerResult {
     let name = call.key_name()?;
     let body = call.json::<wire::Agree>()?;
     let text = &body.public_key;
@@ -18,7 +21,7 @@ pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let public_key = public_key.or_else(|| crypto::key::spki_from_pem(text)).ok_or_else(|| {
         ApiError::malformed("`public_key` must be standard base64, or a public key in PEM")
     })?;
-    let item = AgreeItem { public_key, version: body.version.map(Version) };
+    let item = AgreeItem { public_key, version: chosen_version(&mut call, body.version) };
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     shared_secret_reply(dispatcher.dispatch(&call.request, &Agree { name, item, recipient }).await?)
 }
@@ -35,19 +38,27 @@ pub(crate) async fn encapsulate(
 
 pub(crate) async fn decapsulate(
     dispatcher: Dispatcher<Services>,
-    call: RestRequest,
+    mut call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
     let body = call.json::<wire::Decapsulate>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item = DecapsulateItem {
         ciphertext: body.ciphertext.0,
-        version: body.version.map(Version),
+        version: chosen_version(&mut call, body.version),
         accept_compromised: body.accept_compromised,
     };
     shared_secret_reply(
         dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?,
     )
+}
+
+/// Converts the `version` of an operation that can succeed with a wrong one. `None` is the primary.
+pub(super) fn chosen_version(call: &mut RestRequest, version: Option<u32>) -> Option<Version> {
+    if version.is_none() {
+        call.request.set_omits_version();
+    }
+    version.filter(|number| *number != wire::PRIMARY_VERSION).map(Version)
 }
 
 fn shared_secret_reply(result: OperationResult) -> HandlerResult {
@@ -61,12 +72,18 @@ fn shared_secret_reply(result: OperationResult) -> HandlerResult {
     })
 }
 
-pub(crate) async fn derive(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+pub(crate) async fn derive(
+    dispatcher: Dispatcher<Services>,
+    mut call: RestRequest,
+) -> HandlerResult {
     let name = call.key_name()?;
     let body = call.json::<wire::Derive>()?;
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
-    let item =
-        DeriveItem { context: body.context.0, bits: body.bits, version: body.version.map(Version) };
+    let item = DeriveItem {
+        context: body.context.0,
+        bits: body.bits,
+        version: chosen_version(&mut call, body.version),
+    };
     let result = dispatcher.dispatch(&call.request, &Derive { name, item, recipient }).await?;
     with_secret(result, |OperationResult { key, version, .. }, derived, sealed| wire::Derived {
         derived,

@@ -8,6 +8,7 @@ use model_types::{CipherMode, Padding, Version};
 use wire::Bytes64;
 use wire::recipient::{Plaintext, PlaintextOrSealed};
 
+use crate::handlers::keys::agreement::chosen_version;
 use crate::handlers::keys::encryption::with_secret;
 use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
@@ -33,12 +34,15 @@ pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest)
     })
 }
 
-pub(crate) async fn decrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+pub(crate) async fn decrypt(
+    dispatcher: Dispatcher<Services>,
+    mut call: RestRequest,
+) -> HandlerResult {
     let name = call.key_name()?;
     let wire::RawDecrypt { ciphertext, mode, padding, iv, aad, version, accept_compromised } =
         call.json()?;
     let cipher = cipher(mode, padding, iv, aad);
-    let version = version.map(Version);
+    let version = chosen_version(&mut call, version);
     let item = RawDecryptItem { ciphertext: ciphertext.0, cipher, version, accept_compromised };
     let result = dispatcher.dispatch(&call.request, &RawDecrypt { name, item }).await?;
     with_secret(result, |result, plaintext, _| Plaintext {
@@ -55,6 +59,6 @@ fn cipher(
     iv: Option<Bytes64>,
     aad: Option<Bytes64>,
 ) -> Cipher {
-    let [iv, aad] = [iv, aad].map(|it| it.map(|bytes| bytes.0).unwrap_or_default());
+    let [iv, aad] = [iv, aad].map(|it| it.map_or_default(|bytes| bytes.0));
     Cipher { padding: padding.unwrap_or_default(), iv, aad, ..Cipher::new(mode) }
 }

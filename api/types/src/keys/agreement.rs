@@ -12,8 +12,9 @@ use crate::{Bytes64, SecretBase64};
 pub struct Agree {
     /// The other party's public key: PEM, or the raw key or `SubjectPublicKeyInfo` in base64.
     pub public_key: String,
-    /// The key version to use. Defaults to the primary version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// A number or [`crate::PRIMARY_VERSION`]. Required once the key has had several versions.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "super::version_choice")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::version_choice::schema))]
     pub version: Option<u32>,
     /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
     /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
@@ -38,8 +39,9 @@ pub struct Encapsulate {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Decapsulate {
     pub ciphertext: Bytes64,
-    /// The key version to use. Defaults to the primary version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// A number or [`crate::PRIMARY_VERSION`]. Required once the key has had several versions.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "super::version_choice")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::version_choice::schema))]
     pub version: Option<u32>,
     /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
     /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
@@ -81,8 +83,9 @@ pub struct Derive {
     pub context: Bytes64,
     /// The length of the derived key in bits. Must be a multiple of 8, up to 65,280.
     pub bits: u32,
-    /// The key version to use. Defaults to the primary version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// A number or [`crate::PRIMARY_VERSION`]. Required once the key has had several versions.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "super::version_choice")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::version_choice::schema))]
     pub version: Option<u32>,
     /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
     /// encrypted to this key and returned in the `sealed` field instead of in plaintext.

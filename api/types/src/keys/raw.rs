@@ -13,8 +13,8 @@ pub struct RawEncrypt {
     pub mode: CipherMode,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub padding: Option<Padding>,
-    /// 16 bytes for `cbc` and `ctr`, and 12 or 16 for `gcm`. Random by default. Never use an IV twice
-    /// with `ctr` or `gcm`.
+    /// 16 bytes for `cbc` and `ctr`, and 12 or 16 for `gcm`. Random by default. Choosing one needs
+    /// the permission `decrypt`. Never use an IV twice with `ctr` or `gcm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub iv: Option<Bytes64>,
     /// Additional authenticated data, for `gcm` only.
@@ -51,8 +51,10 @@ pub struct RawDecrypt {
     pub iv: Option<Bytes64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aad: Option<Bytes64>,
-    /// The key version that made the ciphertext. Defaults to the primary version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// A number or [`crate::PRIMARY_VERSION`]. `cbc`, `ctr` and `ecb` require it once the key has had
+    /// several versions. The other modes try each version by default.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "super::version_choice")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::version_choice::schema))]
     pub version: Option<u32>,
     /// Decrypt even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

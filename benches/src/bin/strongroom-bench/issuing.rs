@@ -23,7 +23,7 @@ const SIGN: &str = "/v1/cas/root/profiles/web/sign";
 pub(crate) async fn main() -> ExitCode {
     let mut params = rcgen::CertificateParams::new(["www.shop.example".into()]).expect("a name");
     params.distinguished_name.push(rcgen::DnType::CommonName, "www.shop.example");
-    let key = rcgen::KeyPair::generate().expect("a key");
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let csr = params.serialize_request(&key).and_then(|csr| csr.pem()).expect("a request");
     let body = json!({"csr": csr, "ttl": "24h"});
     let rounds = env_or("BENCH_ROUNDS", 1_usize);

@@ -321,17 +321,21 @@ async fn a_revocation_lists_remaining_credentials(fixture: &ShellFixture) {
         &fixture.admin("strongroom principal revoke user:corp/Ann", 0).await,
         &[typo],
     );
-    let message = fixture.admin("strongroom principal revoke user:corp/ann", 0).await;
+    let message = fixture.admin("strongroom principal revoke user:corp/ann", 2).await;
+    fixture.admin("strongroom principal revoke user:corp/ann --keep-created", 0).await;
     let commands: Vec<_> =
         message.lines().filter(|line| line.starts_with("  strongroom ")).collect();
     assert!(commands.len() == 2 && !message.contains(typo), "{message}");
     fixture.caller("strongroom whoami --token-file hers", 0).await;
     let token = fixture.admin("strongroom principal revoke token:$(cut -d. -f2 hers)", 0).await;
     assert_contains_all(&token, &["`strongroom token revoke "]);
-    assert_contains_all(&fixture.admin(&commands.join("\n"), 0).await, &["revoked robot"]);
+    assert_contains_all(&fixture.admin(commands[1], 0).await, &["revoked robot"]);
+    let revoked =
+        fixture.admin("strongroom principal revoke user:corp/ann --revoke-created", 0).await;
+    assert_contains_all(&revoked, &["(\"hers\")"]);
     assert_contains_all(
         &fixture.admin("strongroom principal revoke user:corp/ann", 0).await,
-        &["none was found"],
+        &["no token or machine that it created"],
     );
     assert_contains_all(
         &fixture.admin("strongroom issuer delete corp", 0).await,

@@ -166,12 +166,12 @@ async fn an_auditor_lists_sinks_without_the_credentials_in_their_urls() {
     )
     .await
     .ok();
-    for (caller, expected) in
-        [(root.token(CLUSTER, &["auditor"]).await, url.replace("hook/secret", "...")), (root, url)]
-    {
+    let expected = url.replace("hook/secret", "...");
+    for (caller, has_digest) in [(root.token(CLUSTER, &["auditor"]).await, false), (root, true)] {
         let listed = caller.call("GET /v1/audit/sinks").await.ok()["sinks"][0].take();
         assert!(!listed["failure"].to_string().contains("secret"));
         assert_eq!(listed["options"]["url"], expected);
+        assert_eq!(listed["url_sha256"].is_string(), has_digest);
         assert_eq!(caller.call("GET /v1/audit/sinks/s").await.ok()["options"]["url"], expected);
     }
 }

@@ -99,15 +99,20 @@ async fn an_imported_key_computes_the_published_mac(fixture: &CliFixture) {
     fixture.run("verify-mac -k hooks small --mac-file greeting.mac", 2).await;
 
     let large = fixture.run_json("mac -k hooks large").await;
-    fixture.write("digest", crypto::sha256(&fixture.read("large")));
-    assert_eq!(large["of"], "sha-256");
-    assert_eq!(large["mac"], fixture.run_json("mac -k hooks digest").await["mac"]);
-    fixture
-        .run(
-            &format!("verify-mac -k hooks large --mac {}", large["mac"].as_str().expect("text")),
-            0,
-        )
-        .await;
+    assert_eq!(large["of"], "prefixed-sha-256");
+    let digest = crypto::sha256(&fixture.read("large"));
+    let prefixed = [&b"strongroom/mac-of-sha-256/1"[..], &digest].concat();
+    fixture.write("digest", digest);
+    fixture.write("prefixed", prefixed);
+    let mac = large["mac"].as_str().expect("text");
+    for (file, code) in [("large", 0), ("digest", 2), ("prefixed", 2)] {
+        fixture.run(&format!("verify-mac -k hooks {file} --mac {mac}"), code).await;
+    }
+    // This is the MAC that 0.5.0 made of the large file.
+    fixture.run("mac -k hooks digest --out old.mac", 0).await;
+    for (options, code) in [("large", 2), ("large --bare-digest", 0), ("digest --bare-digest", 1)] {
+        fixture.run(&format!("verify-mac -k hooks {options} --mac-file old.mac"), code).await;
+    }
 }
 
 async fn export_and_import_round_trip(fixture: &CliFixture) {

@@ -306,6 +306,44 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_or_stolen_secret_is_never_renewed_but_a_paused_one_is() {
+    let mut fixture = BootstrapFixture::new("");
+    let key = fixture.folder.path().join("operator.pem").display().to_string();
+    (0..3).for_each(|node| fixture.start(node));
+    let init = fixture.strongroom(0, &["init", "--operator-key", &key, "-o", "json"]).await;
+    let created: serde_json::Value = serde_json::from_slice(&init.stdout).expect("JSON");
+    let client = fixture.client(created["token"].as_str().expect("a token"), &fixture.ca(0));
+    let status = await_three_voters(&client, BOOTSTRAP_TIMEOUT).await;
+    let node = status.nodes.iter().find(|node| node.name == "n3").expect("a member").id;
+    let renew = ["init", "--renew-grant", "--operator-key", &key];
+    fixture.running[2] = None;
+    client.remove_node(node, true).await.expect("a removal");
+    let renewed = fixture.strongroom(0, &renew).await;
+    assert!(renewed.status.success(), "{}", output_text(&renewed));
+
+    for new_secret in ["a", "b"] {
+        if new_secret == "a" {
+            client.evict_lost(node, true).await.expect("an eviction");
+        } else {
+            let tokens = client.join_tokens().await.expect("a list");
+            client.revoke_join_token(&tokens[0].id).await.expect("a revocation");
+        }
+        let status = client.cluster().await.expect("two are left");
+        assert_eq!(status.installation.expect("it was auto-bootstrapped").grant, None);
+        let refused = output_text(&fixture.strongroom(0, &renew).await);
+        assert!(refused.contains("never admits a node again"), "{refused}");
+        fs::write(fixture.folder.path().join("secret"), new_secret.repeat(32)).expect("written");
+        for node in 0..2 {
+            fixture.running[node] = None;
+            fixture.start(node);
+        }
+        eventually("both are back", async || client.cluster().await.is_ok()).await;
+        let renewed = fixture.strongroom(0, &renew).await;
+        assert!(renewed.status.success(), "{}", output_text(&renewed));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replacement_with_another_secret_says_how_to_join() {
     let mut fixture = BootstrapFixture::new("");
     (0..3).for_each(|node| fixture.start(node));

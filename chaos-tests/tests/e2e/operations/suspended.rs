@@ -74,7 +74,7 @@ fn back_up(cluster: &DevCluster) {
     run_cli(cluster, &format!("backup --recipient {} --out backup", new_recipient(cluster)), 0);
 }
 
-pub(super) fn write_tombstones(cluster: &DevCluster, file: &str) {
+pub(crate) fn write_tombstones(cluster: &DevCluster, file: &str) {
     let key = cluster.operator_key.display();
     run_cli(cluster, &format!("backup tombstones --operator-key {key} --out {file}"), 0);
 }

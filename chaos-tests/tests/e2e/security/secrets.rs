@@ -22,11 +22,16 @@ use cryptoki::object::{Attribute, KeyType, ObjectClass};
 use hsm::{KekId, PoolOptions, Slot, TokenConfig};
 use memchr::memmem;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, Bytes64, CreateKey, DataKeyRequest, Decrypt, Encrypt};
 
+use crate::e2e::approvals::{Team, approve, held};
+use crate::e2e::audit::receivers::Receivers;
 use crate::e2e::security::kek_extraction::{log_in, run_with_token};
+use crate::e2e::support::audit::run_cli;
+use crate::e2e::support::callers::text;
 use crate::e2e::support::{figure, metrics, test_path, trim_zeros};
 
 /// Files in which `strongroom dev` deliberately stores credentials for its user.
@@ -69,6 +74,69 @@ async fn no_secret_is_written_down() {
     figure("bytes searched", bytes(&targets));
     figure("secrets found", matches.len());
     assert!(targets.len() > 3 && matches.is_empty(), "{} files: {matches:?}", targets.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_secret_input_is_in_a_response_approval_export_log_or_file() {
+    let team = Team::start(1).await;
+    let Team { cluster, ann, bob, .. } = &team;
+    let outside = tempfile::tempdir().unwrap();
+    let (Receivers { http, vkey, .. }, _running) = Receivers::start(outside.path()).await;
+    let mut secrets = Vec::new();
+    let mut secret = |name: &str| {
+        let value = format!("{name}-0123456789abcdef");
+        secrets.push((name.to_owned(), value.clone().into_bytes()));
+        value
+    };
+    let sink = |kind: &str, path: String, field: &str, value: String| json!({"kind": kind, "options": {"url": format!("http://{http}/{path}"), field: value}});
+    let witness = json!({"url": format!("http://{http}/{}", secret("witness")), "vkey": vkey});
+    let requests = [
+        ("POST /v1/audit/sinks", sink("webhook", secret("path"), "secret", secret("signing"))),
+        (
+            "POST /v1/audit/sinks",
+            sink("otlp", format!("?key={}", secret("query")), "authorization", secret("header")),
+        ),
+        ("POST /v1/audit/witnesses", json!({"witnesses": [witness]})),
+    ];
+    let material = outside.path().join("material");
+    fs::write(&material, secret("imported")).unwrap();
+    let mut shown = run_cli(
+        cluster,
+        &format!("key import hook {} --algorithm hmac-sha256 --text", material.display()),
+        0,
+    );
+    shown += &run_cli(cluster, "key create transport --algorithm aes-256-kwp", 0);
+    shown += &run_cli(cluster, &format!("wrap --key transport {} --text", material.display()), 0);
+
+    team.enable_dual_control();
+    for (call, body) in requests {
+        let pending = held(ann.send(call, body.clone()).await);
+        let request = approve(bob, &pending).await.ok();
+        let execute = format!("POST /v1/approvals/{}/execute", text(&pending["id"]));
+        shown += &json!([pending, request, ann.send(&execute, body).await.ok()]).to_string();
+    }
+    for line in [
+        "approval list -o json",
+        "audit sinks list -o json",
+        "audit witnesses list -o json",
+        "audit search -o json",
+        "cluster status -o json",
+        "export-config --out exported",
+        "audit export --jsonl audit.jsonl",
+        "report --out evidence",
+    ] {
+        shown += &run_cli(cluster, line, 0);
+    }
+    cluster.client().snapshot().await.expect("a snapshot, which is a file as well");
+    assert!(shown.contains(&format!("{http}/...")), "{shown}");
+
+    let mut targets = files(cluster.folder());
+    assert!(targets.iter().any(|target| target.is_file("server.log")));
+    targets.push(SearchTarget::new("responses", shown.into_bytes()));
+    targets.push(SearchTarget::new("metrics", metrics(cluster, 0).await.unwrap().into_bytes()));
+    assert!(!search(&files(outside.path()), &secrets).is_empty(), "the search missed the material");
+    let matches = search(&targets, &secrets);
+    assert!(matches.is_empty(), "{matches:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,6 +11,7 @@ use wire::{RefuseCredential, RevokePrincipal, Span, Time};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
 
+use self::footprint::Footprint;
 use super::suspended;
 use crate::display::output::notice;
 use crate::{CliError, GlobalOptions, access::jwt, input::source, input::user_file, input::values};
@@ -21,8 +22,10 @@ const EXPIRY_MARGIN: Span = Span::from_days(1);
 
 #[derive(Debug, Subcommand)]
 pub enum PrincipalCommand {
-    /// Revoke a principal's existing credentials and sessions; its roles, and the tokens and
-    /// machines that it created, remain
+    /// Revoke a principal's existing credentials and sessions; its roles remain
+    ///
+    /// If tokens or machines that it created stay valid, the command lists them and exits with 2,
+    /// unless you pass --revoke-created or --keep-created.
     Revoke {
         /// The principal: `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
         principal: String,
@@ -30,6 +33,12 @@ pub enum PrincipalCommand {
         /// now
         #[arg(long, value_name = "TIME", value_parser = values::ahead)]
         not_before: Option<Time>,
+        /// Also revoke the tokens and machines that it created, or created credentials for
+        #[arg(long, conflicts_with = "keep_created")]
+        revoke_created: bool,
+        /// Keep those tokens and machines
+        #[arg(long)]
+        keep_created: bool,
     },
 }
 
@@ -60,7 +69,7 @@ pub enum CredentialCommand {
 
 impl PrincipalCommand {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
-        let Self::Revoke { principal, not_before } = self;
+        let Self::Revoke { principal, not_before, revoke_created, keep_created } = self;
         let body = RevokePrincipal { principal, not_before };
         let client = global.client()?;
         client.revoke_principal(&body).await?;
@@ -75,7 +84,15 @@ impl PrincipalCommand {
                 "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
             ));
         }
-        footprint::report(&client, &body.principal).await;
+        let mut footprint = Footprint::search(&client, &body.principal).await;
+        if revoke_created {
+            footprint.revoke_all(&client).await;
+        }
+        match footprint.remainder() {
+            Some(remainder) if keep_created => notice(remainder),
+            Some(remainder) => return Err(CliError::Rejected(remainder)),
+            None => notice("no token or machine that it created is still valid"),
+        }
         Ok(())
     }
 }

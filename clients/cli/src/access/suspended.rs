@@ -20,7 +20,8 @@ pub struct Resume {
     /// The ids or names that `credential suspended` shows
     #[arg(value_name = "CREDENTIAL", conflicts_with = "all")]
     credentials: Vec<String>,
-    /// Resume all credentials; with --namespace, only those of that namespace
+    /// Resume all credentials that lack the roles admin and operator; with --namespace, only those of
+    /// that namespace
     #[arg(long)]
     all: bool,
     /// On a terminal, do not ask before resuming a whole namespace or all credentials
@@ -56,7 +57,7 @@ impl Resume {
                 notice(WARNING);
                 let number = count(selected.len() as u64, "credential");
                 let place = namespace.unwrap_or("all namespaces");
-                confirm_on_a_terminal(&format!("Resume {number} in {place}?"), self.yes)?;
+                confirm_on_a_terminal(&format!("Resume up to {number} in {place}?"), self.yes)?;
             }
         } else {
             let found = self.credentials.iter().map(|text| find(&selected, text).cloned());
@@ -71,19 +72,29 @@ impl Resume {
                 ("still suspended", remaining.to_string()),
             ])
         })?;
-        for credential in &selected {
-            if let Some(id) = credential.id.strip_prefix("token:")
-                && credential.name == "bootstrap"
-            {
-                notice(format!(
-                    "warning: the old bootstrap token works again: `strongroom token revoke {id}`"
-                ));
-            }
+        if self.credentials.is_empty() {
+            let left_out = in_namespace(&client.suspended_credentials().await?, namespace);
+            let ids: BTreeSet<_> = left_out.iter().map(|credential| &credential.id).collect();
+            selected.retain(|credential| !ids.contains(&credential.id));
+            report_left_out(&left_out);
         }
         if let Some(missing) = abbreviated_list(&missing_dependencies(&selected)) {
             notice(format!("warning: some of these work only after you also resume {missing}"));
         }
         Ok(())
+    }
+}
+
+fn report_left_out(credentials: &[SuspendedCredential]) {
+    if credentials.is_empty() {
+        return;
+    }
+    notice(
+        "these stay suspended, because they have the role admin or operator. If one was not revoked \
+         after the backup, run `strongroom credential resume ID`:",
+    );
+    for SuspendedCredential { id, name, access, .. } in credentials {
+        notice(format!("  {id}  {name:?}  {}", list(access)));
     }
 }
 

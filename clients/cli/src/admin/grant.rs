@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueHint};
 use crypto::SecretBytes;
 use crypto::admission::{GrantFile, OperatorsFile};
-use crypto::shared_secret::{SharedSecret, UNTIL_REVOKED_MS, join_token};
+use crypto::shared_secret::{SharedSecret, UNTIL_REVOKED_MS};
 use crypto::sign::{GRANT, OperatorKey};
-use model_types::{Lineage, MemberRole, TokenId};
+use model_types::{Lineage, MemberRole};
 use trust::signature::NAMES;
 use trust::{GrantStatement, NamesStatement};
 use wire::{Span, Time};
@@ -243,7 +243,7 @@ impl Grant {
         let ends = |ttl: Span| Time::now().0.saturating_add(ttl.as_millis()).min(UNTIL_REVOKED_MS);
         let statement = GrantStatement {
             lineage,
-            token: TokenId(join_token(&lineage.0)),
+            token: trust::auto_join_token_id(lineage),
             key: secret.grant_key(&lineage.0).public().0,
             name: None,
             name_pattern: self.name_pattern.clone(),

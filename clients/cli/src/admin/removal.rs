@@ -46,7 +46,7 @@ impl Evict {
         if !hsm_lost {
             return Remove { node, force, yes }.run(client).await;
         }
-        let RemovalTarget { id, name, .. } =
+        let RemovalTarget { id, name, auto_approves, .. } =
             find(client, &node, NodeScope::MembersOrRemoved).await?;
         confirm(
             &format!("Remove {name} and rotate the encryption keys that its HSM could open?"),
@@ -58,6 +58,12 @@ impl Evict {
             "asymmetric, MAC, imported and deterministic keys are exposed too, but are not rotated: \
              `strongroom status` lists them for their owners",
         );
+        if auto_approves {
+            notice(
+                "the lost host had the bootstrap secret, which now admits no node: give every node a \
+                 new secret before you run `strongroom init --renew-grant`",
+            );
+        }
         notice(format!("removed {name}; `cluster exposed {id}` lists what its HSM can open"));
         Ok(())
     }

@@ -68,7 +68,8 @@ impl Declaration {
             let mut fields = fields::flatten(members);
             for path in kind.schema().from_file.split_whitespace() {
                 let Some(content) = read_field(path, &mut fields, file, read)? else { continue };
-                if includes(SECRET_FIELDS, path) {
+                // A URL is compared if its file is there, and is otherwise treated like any secret.
+                if includes(SECRET_FIELDS, path) || (path == "options.url" && content.is_err()) {
                     secrets.insert(path.to_owned(), content.map(|text| trimmed(&text)));
                 } else {
                     let invalid = |reason| FieldError::new(path, reason);

@@ -263,17 +263,16 @@ fn key(entry: &mut ExportedEntry, stored: &StoredObject, now: Time) {
 
 fn sink(entry: &mut ExportedEntry, id: &ObjectId) {
     let kind = fields::text(&entry.fields, "kind").to_owned();
+    entry.fields.remove("url_sha256");
     let url = fields::text(&entry.fields, "options.url");
-    if url.ends_with("/...") {
-        entry.omit("options.url", "is hidden from callers who may not change the sink");
-    } else if url.trim_end_matches('/').matches('/').count() > 2 || url.contains('?') {
-        entry.omissions.push(
-            "its URL is written in full; if that has a credential, move it to `options.url_file`"
-                .into(),
-        );
+    let has_secret_url = wire::is_redacted_url(url) || wire::redact_url(url) != url;
+    if has_secret_url {
+        entry.fields.remove("options.url");
     }
     let has_header = entry.fields.contains_key("transport.header");
-    for (secret, is_set) in [("secret", kind == "webhook"), ("authorization", has_header)] {
+    for (secret, is_set) in
+        [("url", has_secret_url), ("secret", kind == "webhook"), ("authorization", has_header)]
+    {
         let file = format!("secrets/{}.{secret}", id.name);
         if is_set {
             entry.omissions.push(format!("`options.{secret}`, which you must put in {file}"));

@@ -104,7 +104,7 @@ impl StepView {
 impl FieldView {
     fn new(Change { path, old, new }: &Change) -> Self {
         let shown = |value: &Value| match (path.as_str(), value.as_str()) {
-            ("options.url", Some(url)) => origin(url).into(),
+            ("options.url", Some(url)) => wire::redact_url(url).into(),
             ("options.client_secret", Some(_)) => "(secret)".into(),
             _ => value.clone(),
         };
@@ -132,13 +132,6 @@ impl FieldView {
             (old, new) => format!("~ {field} = {} -> {}", shortened(old), shortened(new)),
         }]
     }
-}
-
-/// The scheme and host of a sink's URL. Its other parts often contain a credential.
-pub(super) fn origin(url: &str) -> String {
-    let (scheme, rest) = url.split_once("://").unwrap_or_default();
-    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    format!("{scheme}://{}/...", authority.rsplit('@').next().unwrap_or_default())
 }
 
 fn shortened(value: &Value) -> String {

@@ -81,6 +81,8 @@ impl StoredObject {
             includes(schema.fields, name) && !includes(schema.write_only, name) && !value.is_null()
         });
         let mut fields = fields::flatten(members);
+        fields
+            .extend(response.get("url_sha256").map(|digest| ("url_sha256".into(), digest.clone())));
         fields.remove("rotation.next_at");
         fields.remove("audit.witnesses_required");
         // An issuer with `keys_state` fetches its keys, so they are not configuration.

@@ -16,16 +16,21 @@ const PEM_BEGIN: &[u8] = b"-----BEGIN ";
 /// The options that state how key material is encoded in a file. The encoding is never guessed,
 /// because text that looks like hex or base64 could equally be a raw HMAC key.
 #[derive(Args, Clone, Copy, Debug)]
+#[group(multiple = false)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct InputEncoding {
     /// Decode the file as hexadecimal
-    #[arg(long, conflicts_with = "base64")]
+    #[arg(long)]
     hex: bool,
     /// Decode the file as base64 or base64url
     #[arg(long)]
     base64: bool,
     /// The secret is the text in the file: as UTF-8, without a byte-order mark or final line breaks
-    #[arg(long, conflicts_with_all = ["hex", "base64"])]
+    #[arg(long)]
     text: bool,
+    /// The secret is every byte of the file, even if that is text; the default for a binary file
+    #[arg(long)]
+    raw: bool,
 }
 
 /// Secret bytes from a file.
@@ -47,6 +52,11 @@ enum DecodeError {
     AnyBase64,
     #[error("its private key is not PKCS#8: convert it with `openssl pkey -in FILE -out PKCS8`")]
     NotPkcs8,
+    #[error(
+        "it is text, so you must say what the secret is: --hex or --base64 decode it, --text takes \
+         it without a byte-order mark and final line breaks, and --raw takes every byte"
+    )]
+    AmbiguousText,
 }
 
 impl InputEncoding {
@@ -55,7 +65,7 @@ impl InputEncoding {
     pub(crate) fn read(self, path: &Path) -> Result<InputMaterial, CliError> {
         let material =
             self.material(read(path)?).map_err(|error| source::read_error(path, error))?;
-        material.bytes.expose(|bytes| self.warn_about_text(bytes));
+        material.bytes.expose(|bytes| self.check_secret(path, bytes))?;
         Ok(material)
     }
 
@@ -64,17 +74,16 @@ impl InputEncoding {
         self.decode(read(path)?).map_err(|error| source::read_error(path, error))
     }
 
-    /// Returns whether the user passed `--hex`, `--base64` or `--text`.
+    /// Returns whether the user passed one of the options.
     pub(crate) fn is_explicit(self) -> bool {
-        self.hex || self.base64 || self.text
+        self.hex || self.base64 || self.text || self.raw
     }
 
-    /// Warns if a key file that is read as raw bytes looks like text, so that `--hex`, `--base64`
-    /// or `--text` was probably forgotten. With `--text`, warns about non-ASCII characters and
-    /// surrounding white space.
-    pub(crate) fn warn_about_text(self, bytes: &[u8]) {
-        if let Some(warning) = text_warning(bytes).filter(|_| !self.is_explicit()) {
-            notice(format!("warning: {warning}"));
+    /// Checks the bytes of a secret that has no key format. Text needs one of the options. With
+    /// `--text`, warns about non-ASCII characters and surrounding white space.
+    pub(crate) fn check_secret(self, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
+        if !self.is_explicit() && is_text(bytes) {
+            return Err(source::read_error(path, DecodeError::AmbiguousText));
         }
         if self.text && (!bytes.is_ascii() || bytes.trim_ascii() != bytes) {
             notice(
@@ -82,6 +91,7 @@ impl InputEncoding {
                  part of the secret",
             );
         }
+        Ok(())
     }
 
     fn material(self, bytes: Zeroizing<Vec<u8>>) -> Result<InputMaterial, DecodeError> {
@@ -98,7 +108,7 @@ impl InputEncoding {
     }
 
     fn decode(self, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, DecodeError> {
-        if !self.is_explicit() {
+        if self.raw || !self.is_explicit() {
             return Ok(bytes);
         }
         let text = files::decode_text(&bytes)?;
@@ -126,25 +136,9 @@ impl InputEncoding {
     }
 }
 
-fn text_warning(bytes: &[u8]) -> Option<String> {
-    let is_printable = |it: char| !it.is_control() || it.is_ascii_whitespace();
-    let text = files::decode_text(bytes).ok().filter(|text| text.chars().all(is_printable))?;
-    let extras = [
-        (files::require_utf8(bytes).is_err(), "its UTF-16 encoding"),
-        (bytes != text.as_bytes(), "its byte-order mark"),
-        (text.ends_with(['\r', '\n']), "its final line break"),
-    ];
-    let extras: Vec<_> =
-        extras.iter().filter(|(is_present, _)| *is_present).map(|it| it.1).collect();
-    let including = if extras.is_empty() {
-        String::new()
-    } else {
-        format!(", including {}", extras.join(" and "))
-    };
-    Some(format!(
-        "the file is text, and is taken byte for byte{including}; --text takes only the text, and \
-         --hex and --base64 decode it"
-    ))
+fn is_text(bytes: &[u8]) -> bool {
+    let is_printable = |letter: char| !letter.is_control() || letter.is_ascii_whitespace();
+    files::decode_text(bytes).is_ok_and(|text| text.chars().all(is_printable))
 }
 
 /// Converts text to UTF-8 without a byte-order mark. Binary input is returned unchanged.
@@ -235,7 +229,7 @@ fn strip_whitespace(text: &str) -> Zeroizing<String> {
 mod tests {
     use super::*;
 
-    const RAW: InputEncoding = InputEncoding { hex: false, base64: false, text: false };
+    const RAW: InputEncoding = InputEncoding { hex: false, base64: false, text: false, raw: false };
     const HEX: InputEncoding = InputEncoding { hex: true, ..RAW };
     const BASE64: InputEncoding = InputEncoding { base64: true, ..RAW };
 
@@ -264,20 +258,23 @@ mod tests {
     }
 
     #[test]
-    fn editor_artifacts_are_reported_or_stripped() {
-        for (file, extra) in [
-            ("pé\r\n".as_bytes(), "final line break"),
-            ("\u{feff}pé".as_bytes(), "byte-order mark"),
-            (b"\xff\xfep\0\xe9\0\r\0\n\0", "UTF-16"),
-            (b"\xfe\xff\0p\0\xe9", "UTF-16"),
+    fn text_is_a_secret_only_with_an_option() {
+        let check = |encoding: InputEncoding, file| encoding.check_secret(Path::new("FILE"), file);
+        let raw = InputEncoding { raw: true, ..RAW };
+        for file in [
+            "pé\r\n".as_bytes(),
+            "\u{feff}pé".as_bytes(),
+            b"\xff\xfep\0\xe9\0\r\0\n\0",
+            b"\xfe\xff\0p\0\xe9",
         ] {
-            assert!(text_warning(file).unwrap().contains(extra), "{extra}");
-            assert_eq!(*RAW.decode(file.to_vec().into()).unwrap(), file);
+            assert!(check(RAW, file).unwrap_err().to_string().contains("--raw takes every byte"));
+            check(raw, file).unwrap();
+            assert_eq!(*raw.decode(file.to_vec().into()).unwrap(), file);
             let text = InputEncoding { text: true, ..RAW }.decode(file.to_vec().into());
             assert_eq!(*text.unwrap(), "pé".as_bytes());
         }
-        assert!(!text_warning(b"0102").unwrap().contains("including"));
-        assert_eq!(text_warning(&[1, 2]), None);
+        check(RAW, b"00112233445566778899aabbccddeeff").unwrap_err();
+        check(RAW, &[1, 2]).unwrap();
     }
 
     #[test]

@@ -98,17 +98,17 @@ impl Import {
         // Skip format detection: any bytes can be a symmetric key, even if they look like a key
         // file.
         if self.written.is_explicit() && algorithm.is_some_and(|it| !it.has_public_key()) {
-            self.written.warn_about_text(bytes);
+            self.written.check_secret(&self.file, bytes)?;
             return Ok(DecodedKey::raw(bytes));
         }
         let detected =
             detect::decode(bytes).map_err(|reason| source::read_error(&self.file, reason))?;
-        Ok(detected.unwrap_or_else(|| {
-            self.written.warn_about_text(bytes);
-            algorithm
-                .and_then(|it| file::from_bare(it, bytes))
-                .unwrap_or_else(|| DecodedKey::raw(bytes))
-        }))
+        if let Some(key) = detected {
+            return Ok(key);
+        }
+        self.written.check_secret(&self.file, bytes)?;
+        let bare = algorithm.and_then(|algorithm| file::from_bare(algorithm, bytes));
+        Ok(bare.unwrap_or_else(|| DecodedKey::raw(bytes)))
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "only these curves have two purposes")]
@@ -151,7 +151,9 @@ impl Import {
                 let keys = files::pem::decoded_private_keys(bytes).unwrap_or_default();
                 let key = files::single(keys.iter().map(|key| key.as_slice()), "private keys")
                     .map_err(|reason| source::read_error(&self.file, reason))?;
-                Ok(DecodedKey::raw(key.unwrap_or(bytes)).material)
+                let secret = key.unwrap_or(bytes);
+                self.written.check_secret(&self.file, secret)?;
+                Ok(DecodedKey::raw(secret).material)
             }
         }
     }

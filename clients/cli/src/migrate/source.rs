@@ -76,7 +76,7 @@ impl VaultServer {
             [("x-vault-token", Some(token)), ("x-vault-namespace", variable("NAMESPACE"))]
         {
             let Some(value) = value else { continue };
-            let value = HeaderValue::from_str(value.trim()).map_err(|_| {
+            let value = HeaderValue::from_bytes(value.trim().as_bytes()).map_err(|_| {
                 CliError::local(format_args!("the value for {name} must be one line of text"))
             })?;
             web = web.with_header(HeaderName::from_static(name), value);

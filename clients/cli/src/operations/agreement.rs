@@ -18,8 +18,8 @@ struct SecretOptions {
     /// The name of the key
     #[arg(long, short)]
     key: String,
-    /// The key version; default: the primary version
-    #[arg(long, value_name = "NUMBER")]
+    /// The key version: its number, or `primary`; required once the key has had several
+    #[arg(long, value_parser = wire::parse_version)]
     version: Option<u32>,
     #[command(flatten)]
     out: OutputOptions,

@@ -45,8 +45,9 @@ pub struct Encrypt {
 pub struct Decrypt {
     #[command(flatten)]
     cipher: CipherOptions,
-    /// The key version that made the ciphertext; default: the primary version
-    #[arg(long)]
+    /// The key version that made the ciphertext: its number, or `primary`; cbc, ctr and ecb require
+    /// it once the key has had several, and the other modes try each
+    #[arg(long, value_parser = wire::parse_version)]
     version: Option<u32>,
     /// Decrypt even if the key is marked as compromised
     #[arg(long)]

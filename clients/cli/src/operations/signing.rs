@@ -2,7 +2,7 @@
 //! memory.
 //!
 //! A message that is too large for one request is hashed locally. Its signature is still that of
-//! the whole message, but its MAC is computed over the SHA-256 digest.
+//! the whole message, but its MAC is computed over a prefix and the SHA-256 digest.
 
 use std::path::{Path, PathBuf};
 
@@ -23,6 +23,9 @@ use crate::{CliError, GlobalOptions, input::user_file};
 
 /// The maximum length of a base64 signature. An `ml-dsa-87` signature has 6,172 characters.
 const SIGNATURE_TEXT_MAX: usize = 8 << 10;
+/// Precedes the digest of a large message in the input of its MAC.
+const MAC_DIGEST_PREFIX: &[u8] = b"strongroom/mac-of-sha-256/1";
+const PREFIXED_DIGEST: &str = "prefixed-sha-256";
 
 #[derive(Args, Debug)]
 pub struct Sign {
@@ -114,6 +117,10 @@ pub struct VerifyMac {
     /// A file with the MAC: its bytes, or as `mac` printed it
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "mac")]
     mac_file: Option<PathBuf>,
+    /// Verify a MAC that Strongroom 0.5 or earlier made; for a file over 64 KiB, it covers the bare
+    /// SHA-256 digest
+    #[arg(long)]
+    bare_digest: bool,
     #[command(flatten)]
     input: MessageInput,
     #[command(flatten)]
@@ -130,7 +137,7 @@ pub struct Hash {
 }
 
 /// An API response with the extra field `of`, which states whether a MAC was computed over the
-/// `message` itself or over its `sha-256` digest.
+/// `message` itself or over a digest.
 #[derive(Serialize)]
 struct WithMacInput<'a, T> {
     #[serde(flatten)]
@@ -202,7 +209,14 @@ pub(crate) async fn mac(mac: Mac, global: &GlobalOptions) -> Result<(), CliError
     let Mac { key, version, input, out } = mac;
     let client = global.client()?;
     let output = out.open_public()?;
-    let (message, input_kind) = mac_input(&input)?;
+    let (message, input_kind) = mac_input(input.read()?)?;
+    if input_kind == PREFIXED_DIGEST {
+        notice(format!(
+            "the message is longer than {} KiB: the MAC is that of a prefix and its SHA-256, and not its \
+             standard HMAC",
+            PLAINTEXT_MAX >> 10
+        ));
+    }
     let response = client.mac(&key, &MakeMac { message, version }).await?;
     let fields = with_key_version(
         [("mac", response.mac.to_string()), ("of", input_kind.to_owned())],
@@ -222,6 +236,7 @@ pub(crate) async fn verify_mac(verify: VerifyMac, global: &GlobalOptions) -> Res
         key,
         mac,
         mac_file,
+        bare_digest,
         input,
         tried: VersionOptions { version, accept_compromised },
     } = verify;
@@ -230,9 +245,18 @@ pub(crate) async fn verify_mac(verify: VerifyMac, global: &GlobalOptions) -> Res
         None => mac.unwrap_or_default(),
     };
     let client = global.client()?;
-    let (message, input_kind) = mac_input(&input)?;
+    let (message, input_kind) =
+        if bare_digest { bare_mac_input(input.read()?)? } else { mac_input(input.read()?)? };
     let item = wire::VerifyMac { message, mac, version, accept_compromised };
-    report_verification(global, "MAC", &client.verify_mac(&key, &item).await?, Some(input_kind))
+    let response = client.verify_mac(&key, &item).await?;
+    match report_verification(global, "MAC", &response, Some(input_kind)) {
+        Err(CliError::Rejected(reason)) if input_kind == PREFIXED_DIGEST => {
+            Err(CliError::Rejected(format!(
+                "{reason}\ntip: if Strongroom 0.5 or earlier made it, pass --bare-digest"
+            )))
+        }
+        other => other,
+    }
 }
 
 pub(crate) async fn hash(
@@ -310,18 +334,31 @@ fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, CliError> {
     })
 }
 
-/// Returns the bytes to compute the MAC over, and a label for them: `message` or `sha-256`.
-fn mac_input(input: &MessageInput) -> Result<(Bytes64, &'static str), CliError> {
-    match input.read()? {
-        Message::Whole(message) => Ok((message, "message")),
+/// Returns the bytes to compute the MAC over, and their name in the output.
+///
+/// No two files have the same input, because a small file that looks like a prefixed digest is
+/// hashed too.
+fn mac_input(message: Message) -> Result<(Bytes64, &'static str), CliError> {
+    let digest = match message {
+        Message::Whole(message) => match message.0.strip_prefix(MAC_DIGEST_PREFIX) {
+            Some(rest) if rest.len() == 32 => crypto::sha256(&message.0).to_vec(),
+            _ => return Ok((message, "message")),
+        },
+        Message::Large(large) => large.digest(HashAlgorithm::Sha256)?.0,
+    };
+    Ok(([MAC_DIGEST_PREFIX, &digest].concat().into(), PREFIXED_DIGEST))
+}
+
+/// Like [`mac_input`], for a MAC that release 0.5 or an earlier one made.
+fn bare_mac_input(message: Message) -> Result<(Bytes64, &'static str), CliError> {
+    match message {
         Message::Large(large) => {
-            let digest = large.digest(HashAlgorithm::Sha256)?;
-            let limit = PLAINTEXT_MAX >> 10;
-            notice(format!(
-                "the message is longer than {limit} KiB: the MAC is that of its SHA-256"
-            ));
-            Ok((digest, HashAlgorithm::Sha256.as_str()))
+            Ok((large.digest(HashAlgorithm::Sha256)?, HashAlgorithm::Sha256.as_str()))
         }
+        Message::Whole(message) if message.0.len() == 32 => Err(CliError::local(
+            "with --bare-digest, a file of 32 bytes could be the digest of the authenticated file",
+        )),
+        whole @ Message::Whole(_) => mac_input(whole),
     }
 }
 

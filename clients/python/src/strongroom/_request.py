@@ -6,13 +6,13 @@ import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Any, Self, TypeVar, cast
+from datetime import datetime
+from typing import Any, NamedTuple, Self, cast
 from urllib.parse import quote, urlencode
 
 from ._encoding import TakesBytes, encode
 from .problems import ConfigurationError, Problem, StrongroomError, UnexpectedAnswer
 
-T = TypeVar("T")
 Option = str | int | bool | None
 Options = Mapping[str, Option]
 
@@ -25,6 +25,14 @@ OF_A_NAMESPACE = re.compile(
     r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|who-could|permissions|approval-rules(/.*)?"
     r"|(access-keys|aliases|grants)(/.*)?|audit/activity|audit/tail|audit/entries(/[^/]*)?)"
 )
+
+
+class PendingImport(NamedTuple):
+    """An import that must be sent again unchanged, because it waits for approval or may have succeeded."""
+
+    import_id: str
+    sealed: bytes
+    expires_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +240,7 @@ class Answer:
         raise UnexpectedAnswer("the response is not JSON")
 
 
-def with_receipt(result: T, receipt: int | None) -> T:
+def with_receipt[T](result: T, receipt: int | None) -> T:
     """A result or a problem with the receipt of its answer, if it has a place for one."""
     if isinstance(result, Problem):
         result.receipt = receipt

@@ -97,7 +97,7 @@ class Problem(StrongroomError):
     receipt: int | None = None
     """The leaf of the audit log that records the refusal, if the answer named one."""
 
-    _classes: ClassVar[dict[str, type["Problem"]]] = {}
+    _classes: ClassVar[dict[str, type[Problem]]] = {}
 
     def __init__(self, document: Mapping[str, Any]) -> None:
         super().__init__(document)
@@ -121,7 +121,7 @@ class Problem(StrongroomError):
         return f"{self.code}: {self.detail or self.title}{request}"
 
     @staticmethod
-    def of(document: Mapping[str, Any]) -> "Problem":
+    def of(document: Mapping[str, Any]) -> Problem:
         """The exception for an RFC 9457 document."""
         return Problem._classes.get(str(document.get("code")), Problem)(document)
 
@@ -191,6 +191,9 @@ class ApprovalRequired(Problem):
     """409: other people must approve the request first."""
 
     code = "approval_required"
+
+    secrets: Mapping[str, str] | None = None
+    """From `import_material`: the body with which another process can execute the approved request."""
 
 
 class SelfApproval(Problem):

@@ -72,7 +72,7 @@ class Sealed:
             answer.sealed, info, answer.key, answer.version, ciphertext, None, answer.public_key, answer.compromised
         )
 
-    def open(self, private_key: PrivateKey) -> bytes:
+    def open(self, private_key: "PrivateKey") -> bytes:  # noqa: UP037 - `inspect.signature` would evaluate it
         """The secret itself. Needs `cryptography`, which the extra `sealed` installs."""
         suite = _suite(KEMS.get(type(private_key).__name__, "X25519"))
         from cryptography.exceptions import InvalidTag  # noqa: PLC0415

@@ -44,6 +44,12 @@ impl Client {
                 rules.extend(more);
                 rules
             });
+            all.restrictions = all.restrictions.zip(page.restrictions).map(|(mut first, more)| {
+                first.keys.extend(more.keys);
+                first.policies.extend(more.policies);
+                first.revoked_bootstrap_keys.extend(more.revoked_bootstrap_keys);
+                first
+            });
             all
         });
         Ok(merged.expect("at least one page was fetched"))

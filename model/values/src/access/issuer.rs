@@ -51,8 +51,8 @@ pub struct PutIssuer {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerOptions {
-    /// Rejects JWTs that lack the claim named by `groups.claim`. Set this if a `forbid` policy
-    /// refers to one of the issuer's groups.
+    /// Rejects JWTs that lack the claim named by `groups.claim`. By default such a JWT is accepted,
+    /// and every `forbid` on one of the issuer's claimed groups applies to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub require_groups: bool,
     /// If set, groups in the JWT are ignored unless they match one of these patterns. `*` matches

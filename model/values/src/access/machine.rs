@@ -34,6 +34,9 @@ pub struct Machine {
     /// logins. Omitted when machines are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<MachineSecret>,
+    /// The principals that created the machine, or a credential for it that may still be valid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub created_by: Vec<String>,
     pub created_at: Time,
     pub revision: u64,
 }

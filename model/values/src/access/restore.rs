@@ -42,7 +42,8 @@ pub struct SuspendedCredentials {
     pub next_page_token: Option<String>,
 }
 
-/// Selects the suspended credentials to resume. Give exactly one of the fields.
+/// Selects the suspended credentials to resume. Give exactly one of the fields. Only `ids` resumes a
+/// token, secret or certificate whose principal has the role `admin` or `operator`.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -89,7 +90,43 @@ pub struct AccessTombstones {
     /// hexadecimal digits. After a restore, linking one of them needs the operators' signatures.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub public_key_hashes: Vec<String>,
+    /// Absent if a node of a release before 0.6 answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restrictions: Option<ListedRestrictions>,
     /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
+}
+
+/// The restrictions that a restore adds to those of its backup.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ListedRestrictions {
+    pub keys: Vec<KeyRestrictions>,
+    pub policies: Vec<ForbidPolicy>,
+    /// For each revoked bootstrap secret, the public key that is derived from it, in hexadecimal.
+    pub revoked_bootstrap_keys: Vec<String>,
+}
+
+/// The protective settings of a key.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyRestrictions {
+    pub key_id: String,
+    pub policy_only: bool,
+    pub deletion_protection: bool,
+}
+
+/// A policy that may have `forbid` statements. A restore adds only those.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ForbidPolicy {
+    /// Absent for a policy of the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Present for a policy of a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_id: Option<String>,
+    pub id: String,
+    pub text: String,
 }

@@ -28,6 +28,9 @@ pub struct Token {
     /// The principal that created the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The `owner`, and the people who created the token through other tokens or machines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub created_by: Vec<String>,
     /// The id of the parent token, if this is a child token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,

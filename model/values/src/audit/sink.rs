@@ -47,6 +47,10 @@ pub struct Sink {
     /// Why the last delivery attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// The SHA-256 of the whole URL in hexadecimal, for comparing it with your own copy. Only a caller
+    /// who may change the sink gets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url_sha256: Option<String>,
 }
 
 /// The delivery progress of an audit sink.
@@ -64,6 +68,7 @@ pub struct SinkProgress {
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SinkOptions {
+    /// A path and a query are secrets, and are shown as `/...`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,6 +9,7 @@ use crate::Time;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Witness {
     pub name: String,
+    /// A path and a query are secrets, and are shown as `/...`.
     pub url: String,
     pub vkey: String,
     /// The log size of the last checkpoint that the witness cosigned, or 0 if there is none.
@@ -29,7 +30,8 @@ pub struct WitnessConfig {
     /// The name of the witness. Defaults to the name embedded in its verifier key, `vkey`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The base URL of the witness, without `/add-checkpoint`.
+    /// The base URL of the witness, without `/add-checkpoint`. To keep the URL of a stored witness, send
+    /// it as it is shown.
     pub url: String,
     /// The witness's public key in the signed-note verifier key format, of type 0x04 (Ed25519) or
     /// 0x06 (ML-DSA-44).

@@ -94,6 +94,7 @@ fn an_identity_lasts_as_long_as_its_whole_path() {
         let middle = root.below("middle", second);
         let chain = [middle.leaf(AS_IS), middle.der, root.der.clone()];
         let expected = Identity {
+            lacks_groups_claim: false,
             subject: ID.into(),
             groups: vec!["pay".into()],
             mfa: false,

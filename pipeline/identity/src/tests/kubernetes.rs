@@ -28,6 +28,7 @@ fn a_review_names_our_audiences() {
 fn token_review_is_valid_for_ten_minutes() {
     let until = Time(NOW.0 + 600_000);
     let expected = Identity {
+        lacks_groups_claim: false,
         subject: ACCOUNT.into(),
         groups: vec!["ns:pay".into(), "servers".into()],
         mfa: false,

@@ -3,29 +3,26 @@
 use cedar_policy_core::ast::{BinaryOp, EntityUID, Expr, ExprKind, Literal, UnaryOp, Var};
 use cedar_policy_core::parser::Loc;
 
-use crate::statement::{Effect, Statement};
+use crate::statement::Statement;
 use crate::syntax::{operands, start};
 
 /// A subexpression of a statement's conditions.
 pub(super) struct Term<'a> {
     pub(super) expression: &'a Expr,
     pub(super) offset: usize,
-    /// Whether the caller loses access when this subexpression is true.
-    pub(super) denies: bool,
 }
 
 /// Returns all subexpressions of a statement's conditions, each before its operands.
 pub(super) fn terms(statement: &Statement) -> Vec<Term<'_>> {
-    let term = |expression, denies| {
+    let term = |expression| {
         let offset = Expr::source_loc(expression).map_or(start(statement.cedar.loc()), Loc::start);
-        Term { expression, offset, denies }
+        Term { expression, offset }
     };
     let root = statement.cedar.non_scope_constraints();
-    let mut all = Vec::from_iter(root.map(|it| term(it, statement.effect() == Effect::Forbid)));
+    let mut all = Vec::from_iter(root.map(term));
     let mut next = 0;
-    while let Some(&Term { expression, denies, .. }) = all.get(next) {
-        let negates = matches!(expression.expr_kind(), ExprKind::UnaryApp { op: UnaryOp::Not, .. });
-        all.extend(operands(expression).into_iter().map(|it| term(it, denies != negates)));
+    while let Some(&Term { expression, .. }) = all.get(next) {
+        all.extend(operands(expression).into_iter().map(term));
         next += 1;
     }
     all

@@ -8,7 +8,7 @@ use super::expression::{Term, attribute, compared, entity, string};
 use crate::caller::PrincipalKind;
 use crate::entities::{EntityKind, parts};
 use crate::head::PrincipalMatcher;
-use crate::statement::{Effect, Statement};
+use crate::statement::Statement;
 use crate::syntax::start;
 
 /// One place where a policy names something that should exist in the cluster.
@@ -28,8 +28,6 @@ pub enum Referent {
         id: String,
         /// The principal type `T`, if the policy says `principal is T in Group::"..."`.
         member_kind: Option<PrincipalKind>,
-        /// Whether being in the group causes access to be denied.
-        denies: bool,
     },
     /// A string that the policy compares with `principal.issuer`.
     Issuer(String),
@@ -51,13 +49,13 @@ pub(super) fn in_head(statement: &Statement) -> Vec<Reference> {
     let resource = statement.cedar.resource_constraint();
     let uids = [principal.as_inner().get_euid(), resource.as_inner().get_euid()];
     let references = uids.into_iter().flatten().filter_map(|uid| {
-        let referent = entity_referent(uid, kind, statement.effect() == Effect::Forbid)?;
+        let referent = entity_referent(uid, kind)?;
         Some(Reference { offset: start(uid.loc().or(statement.cedar.loc())), referent })
     });
     references.collect()
 }
 
-pub(super) fn in_condition(&Term { expression, offset, denies }: &Term<'_>) -> Vec<Reference> {
+pub(super) fn in_condition(&Term { expression, offset }: &Term<'_>) -> Vec<Reference> {
     let values = compared(expression).into_iter().filter_map(|(subject, literal)| {
         match (attribute(subject)?, string(literal)?) {
             ((Var::Principal, "issuer"), text) => Some(Referent::Issuer(text.into())),
@@ -66,21 +64,17 @@ pub(super) fn in_condition(&Term { expression, offset, denies }: &Term<'_>) -> V
             _ => None,
         }
     });
-    let literal = entity(expression).and_then(|uid| entity_referent(uid, None, denies));
+    let literal = entity(expression).and_then(|uid| entity_referent(uid, None));
     let mfa =
         (attribute(expression) == Some((Var::Context, "mfa"))).then_some(Referent::SecondFactor);
     values.chain(literal).chain(mfa).map(|referent| Reference { offset, referent }).collect()
 }
 
-fn entity_referent(
-    uid: &EntityUID,
-    member_kind: Option<PrincipalKind>,
-    denies: bool,
-) -> Option<Referent> {
+fn entity_referent(uid: &EntityUID, member_kind: Option<PrincipalKind>) -> Option<Referent> {
     let (kind, id) = parts(uid);
     match kind? {
         EntityKind::Principal(kind) => Some(Referent::Principal(kind, id.into())),
-        EntityKind::Group => Some(Referent::Group { id: id.into(), member_kind, denies }),
+        EntityKind::Group => Some(Referent::Group { id: id.into(), member_kind }),
         EntityKind::Resource(ScopeLevel::Namespace) => {
             Namespace::new(id).ok().map(Referent::Namespace)
         }

@@ -132,6 +132,7 @@ impl World {
         };
         let created_at = view::token(&self.records, TokenId([99; 16])).unwrap().unwrap().created_at;
         let identity = Arc::new(Identity {
+            lacks_groups_claim: false,
             subject: "two".into(),
             groups: Vec::new(),
             mfa: false,

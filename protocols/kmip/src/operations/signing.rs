@@ -29,7 +29,7 @@ pub(super) async fn signature_verify(session: &mut Session<'_>, payload: &Item) 
         sign_item(session, payload, &key, SaltLength::Auto).await?,
         payload.required::<&[u8]>(tag::SIGNATURE_DATA)?.to_vec(),
     );
-    let items = vec![VerifyItem { signed, signature, version: None, accept_compromised: true }];
+    let items = vec![VerifyItem { signed, signature, version: None, accept_compromised: false }];
     Ok(vec![
         identifier(key.id),
         verdict(&only(session.call(&Verify { name: key.name, items }).await?)?),
@@ -54,7 +54,7 @@ pub(super) async fn mac_verify(session: &mut Session<'_>, payload: &Item) -> Res
         message,
         mac,
         version: None,
-        accept_compromised: true,
+        accept_compromised: false,
         algorithm,
         transit_hash: None,
     }];

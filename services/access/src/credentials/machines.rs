@@ -45,7 +45,10 @@ impl AccessService {
                 persons: EscalationCheck::new(authz)?.inherited_persons(),
             })
         };
-        Ok(self.change(request, decide).await?.map(|machine| render_machine(&machine, &[])))
+        Ok(self
+            .change(request, decide)
+            .await?
+            .map(|machine| render_machine(&machine, &[], self.local.now())))
     }
 
     pub async fn list_machines(
@@ -61,7 +64,7 @@ impl AccessService {
                 page.size + 1,
             )?;
             Ok(paginate(
-                machines.iter().map(|it| render_machine(it, &[])).collect(),
+                machines.iter().map(|it| render_machine(it, &[], authz.now())).collect(),
                 page,
                 |it: &messages::Machine| it.name.clone(),
             ))
@@ -76,7 +79,7 @@ impl AccessService {
     ) -> Result<ReadResponse<messages::Machine>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let machine = find_machine(authz, name)?;
-            Ok(render_machine(&machine, &view::secrets(authz, machine.id)?))
+            Ok(render_machine(&machine, &view::secrets(authz, machine.id)?, authz.now()))
         };
         self.read(request, read).await
     }
@@ -169,7 +172,11 @@ fn by_name_or_id(authz: &AuthorizationContext<'_>, name: &Name) -> Result<Option
     }
 }
 
-fn render_machine(machine: &Machine, secrets: &[MachineSecret]) -> messages::Machine {
+fn render_machine(
+    machine: &Machine,
+    secrets: &[MachineSecret],
+    now: model_types::Time,
+) -> messages::Machine {
     let secret = |it: &MachineSecret| messages::MachineSecret {
         id: it.id.to_string(),
         uses_left: it.uses_left,
@@ -177,7 +184,12 @@ fn render_machine(machine: &Machine, secrets: &[MachineSecret]) -> messages::Mac
         created_at: render::time(it.created_at),
         expires_at: render::time(it.expires_at),
     };
+    let keepers =
+        machine.keepers.iter().filter(|(_, until)| **until > now).map(|(keeper, _)| keeper);
+    let creators: std::collections::BTreeSet<_> =
+        machine.persons.iter().chain(keepers).chain([&machine.owner]).collect();
     messages::Machine {
+        created_by: creators.into_iter().map(Principal::to_string).collect(),
         id: machine.id.to_string(),
         name: machine.name.to_string(),
         namespace: machine.namespace.to_string(),

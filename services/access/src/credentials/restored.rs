@@ -90,10 +90,30 @@ impl AccessService {
                 revoked_certificates: list.revoked_certificates.iter().map(certificate).collect(),
                 public_key_hashes: list.public_key_hashes.iter().map(hex::encode).collect(),
                 rules: list.rules.map(Vec::from_iter),
+                restrictions: list.restrictions.map(render_restrictions),
                 next_page_token: next.map(hex::encode),
             })
         };
         self.requests.read::<ReadCluster, _>(request, read).await
+    }
+}
+
+fn render_restrictions(listed: model::ListedRestrictions) -> values::access::ListedRestrictions {
+    let key = |key: model::KeyRestrictions| values::access::KeyRestrictions {
+        key_id: key.key.to_string(),
+        policy_only: key.is_policy_only,
+        deletion_protection: key.deletion_protection,
+    };
+    let policy = |policy: model::ForbidPolicy| values::access::ForbidPolicy {
+        namespace: policy.namespace.map(String::from),
+        key_id: policy.key.map(|id| id.to_string()),
+        id: policy.id.to_string(),
+        text: policy.text,
+    };
+    values::access::ListedRestrictions {
+        keys: listed.keys.into_iter().map(key).collect(),
+        policies: listed.policies.into_iter().map(policy).collect(),
+        revoked_bootstrap_keys: listed.revoked_bootstrap_keys.iter().map(hex::encode).collect(),
     }
 }
 

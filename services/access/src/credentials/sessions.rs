@@ -145,7 +145,7 @@ fn new_session(
             if matches_name(&verified.origin.issuer)
                 && verified.identity.session_until > authz.now() =>
         {
-            session.groups.clone_from(&verified.identity.groups);
+            session.groups = verified.identity.stored_groups();
             session.vouched = Some(verified.origin.clone());
             details.is_of_cluster = true;
             (SESSION_TTL_MAX, Some(verified.identity.session_until))

@@ -363,8 +363,9 @@ pub(super) fn render_token(
         Some(_) => bindings.iter().map(|it| it.role).filter(|it| *it != TokenRole::Admin).collect(),
         None => token.roles.clone(),
     };
-    let TokenDetails { namespace, owner, source, parents, session, .. } =
+    let TokenDetails { namespace, owner, mut persons, source, parents, session, .. } =
         details.unwrap_or_default();
+    persons.extend(owner.clone());
     Ok(messages::Token {
         id: token.id.to_string(),
         name: token.name.clone(),
@@ -375,6 +376,7 @@ pub(super) fn render_token(
         kind: Some(if session.is_some() { TokenKind::Session } else { TokenKind::Token }.into()),
         principal: Some(session.map_or(own, |it| it.principal).to_string()),
         owner: owner.map(|owner| owner.to_string()),
+        created_by: persons.iter().map(Principal::to_string).collect(),
         parent: parents.last().map(TokenId::to_string),
         source: render::networks(&source),
         bindings: bindings.iter().map(render::binding).collect(),

@@ -152,7 +152,8 @@ fn absent_groups(jwt: Option<&str>, body: &IssuerBody) -> Option<String> {
     let is_absent = Jwt::parse(jwt?.as_bytes()).ok()?.unverified_claim(claim).is_null();
     is_absent.then(|| {
         format!(
-            "it has no claim `{claim}`, so bindings and policies for claimed groups do not apply"
+            "it has no claim `{claim}`, so no binding or `permit` for a claimed group applies, and \
+             every `forbid` for one does"
         )
     })
 }

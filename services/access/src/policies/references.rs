@@ -29,8 +29,8 @@ impl<'a> ReferenceChecker<'a> {
         let Self { records, scope, .. } = *self;
         Ok(match referent {
             Referent::Principal(kind, id) => self.principal_warning(*kind, id)?,
-            Referent::Group { id, member_kind, denies } => match self.resolve(id, *member_kind) {
-                Ok((issuer, config, group)) => group_warning(issuer, config, group, *denies),
+            Referent::Group { id, member_kind } => match self.resolve(id, *member_kind) {
+                Ok((issuer, config, group)) => group_warning(issuer, config, group),
                 Err(NoMatch(warning)) => Some(warning),
             },
             Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINE_ISSUER).map(|it| it.0),
@@ -134,7 +134,7 @@ impl<'a> ReferenceChecker<'a> {
     }
 }
 
-fn group_warning(issuer: &str, config: &IssuerConfig, group: &str, denies: bool) -> Option<String> {
+fn group_warning(issuer: &str, config: &IssuerConfig, group: &str) -> Option<String> {
     let is_from_subject = config.patterns.values().any(|it| it == group)
         || (config.kind == IssuerKind::Kubernetes && group.starts_with("ns:"));
     let options = config.options();
@@ -147,11 +147,6 @@ fn group_warning(issuer: &str, config: &IssuerConfig, group: &str, denies: bool)
         ))
     } else if !identity::passes_group_filter(options, group) {
         Some(format!("the --groups-filter of the issuer {issuer} drops the group {group:?}"))
-    } else if denies && !options.require_groups {
-        Some(format!(
-            "the issuer {issuer} accepts tokens without the groups claim, so a member can avoid \
-             this rule by logging in without it; use `issuer put --require-groups`"
-        ))
     } else {
         None
     }

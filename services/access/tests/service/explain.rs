@@ -199,7 +199,8 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         (json!({}), unchanged, "", 0),
         // The draft is for the namespace `a`, and Ann's denied request was in `b`.
         (put(permit(ANN, "encrypt")), unchanged, "", 0),
-        (put(forbid(STAFF, "use_keys")), &encryptions[..2], "deny", 0),
+        // Bob's JWT has no groups claim, so he may be in the group too.
+        (put(forbid(STAFF, "use_keys")), &encryptions[..], "deny", 0),
         (json!({"delete": ["mfa"]}), &encryptions[2..], "deny", 0),
         (put(permit(BOB, "rotate_key")), &[rotation.unwrap()], "allow", 0),
         (put(permit_when(ANN, "encrypt", on_aad).replace("permit", "forbid")), unchanged, "", 2),

@@ -157,12 +157,15 @@ impl SinkDelivery {
         let (client, secrets) = match self.client.take() {
             Some(open) => open,
             None => {
-                let Sink { destination, secret, positioned, .. } = &self.sink;
+                let Sink { mut destination, secret, positioned, .. } = self.sink.clone();
+                if let Some(url) = destination.url_mut() {
+                    *url = self.service.decrypt_url(url).await?;
+                }
                 let client = options::build_client(
                     &self.service.options,
-                    destination,
+                    &destination,
                     secret.is_some(),
-                    *positioned,
+                    positioned,
                 );
                 (client.map_err(SendError::from)?, self.service.sink_secrets(&self.sink).await?)
             }

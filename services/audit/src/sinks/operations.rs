@@ -49,8 +49,11 @@ impl AuditService {
         patch: &UpdateSink,
         transport: &SinkTransport,
     ) -> Result<ChangeResponse<audit::Sink>, Error> {
-        let (permit, ReadResponse { value: old, .. }) =
+        let (permit, ReadResponse { value: mut old, .. }) =
             self.requests.decide(request, |view| find(view, id)).await?;
+        if let Some(url) = old.destination.url_mut() {
+            *url = self.decrypt_url(url).await?;
+        }
         let (kind, _) = options::render(old.destination.clone());
         let put = PutSink {
             id: old.id.clone(),
@@ -78,6 +81,9 @@ impl AuditService {
             let has_secret = put.secret.is_some() || secret.value().is_some();
             options::build_client(&self.options, &put.destination, has_secret, Revision::default())
                 .map_err(|error| options::invalid(options::names(kind)[0], error))?;
+            if let Some(url) = put.destination.url_mut() {
+                *url = self.encrypt_url(url).await?;
+            }
             if let Some(secret) = secret.value() {
                 (put.secret, put.key) =
                     Some(self.encrypt_sink_secret(&put.id, secret).await?).unzip();
@@ -108,11 +114,10 @@ impl AuditService {
         request: &mut RequestContext,
         id: &str,
     ) -> Result<ReadResponse<audit::Sink>, Error> {
-        let ReadResponse { value, index } = self
-            .requests
-            .read::<ReadSinks, _>(request, |view| redact(view, find(view, id)?))
-            .await?;
-        Ok(ReadResponse { value: self.render_sink(value), index })
+        let read = |authz: &AuthorizationContext<'_>| Ok((find(authz, id)?, may_change(authz)?));
+        let ReadResponse { value: (sink, may_change), index } =
+            self.requests.read::<ReadSinks, _>(request, read).await?;
+        Ok(ReadResponse { value: self.render_with_digest(sink, may_change).await, index })
     }
 
     pub async fn list_sinks(
@@ -120,19 +125,15 @@ impl AuditService {
         request: &mut RequestContext,
         page: &Page,
     ) -> Result<ReadResponse<(Vec<audit::Sink>, Option<String>)>, Error> {
-        let ReadResponse { value, index } = self
-            .requests
-            .read::<ReadSinks, _>(request, |view| {
-                view::sinks(view)?
-                    .into_iter()
-                    .map(|it| redact(view, it))
-                    .collect::<Result<Vec<_>, _>>()
-            })
-            .await?;
+        let read = |authz: &AuthorizationContext<'_>| Ok((view::sinks(authz)?, may_change(authz)?));
+        let ReadResponse { value: (value, may_change), index } =
+            self.requests.read::<ReadSinks, _>(request, read).await?;
         self.log()?;
         let mut rest = value.into_iter().filter(|sink| Some(&sink.id) > page.after.as_ref());
-        let sinks: Vec<_> =
-            rest.by_ref().take(page.size).map(|sink| self.render_sink(sink)).collect();
+        let mut sinks = Vec::new();
+        for sink in rest.by_ref().take(page.size) {
+            sinks.push(self.render_with_digest(sink, may_change).await);
+        }
         let last = rest.next().and(sinks.last()).map(|sink| sink.id.clone());
         Ok(ReadResponse { value: (sinks, last), index })
     }
@@ -149,7 +150,20 @@ impl AuditService {
         Ok(sinks.into_iter().map(|sink| sink.id).filter(is_failing).collect())
     }
 
-    fn render_sink(&self, sink: Sink) -> audit::Sink {
+    /// A caller who may change a sink can compare its URL. The list still works while the HSM fails.
+    async fn render_with_digest(&self, mut sink: Sink, may_change: bool) -> audit::Sink {
+        let url = match sink.destination.url_mut().filter(|_| may_change) {
+            Some(url) => Box::pin(self.decrypt_url(url)).await.ok(),
+            None => None,
+        };
+        let url_sha256 = url.map(|url| hex::encode(crypto::sha256(url.as_bytes())));
+        audit::Sink { url_sha256, ..self.render_sink(sink) }
+    }
+
+    fn render_sink(&self, mut sink: Sink) -> audit::Sink {
+        if let Some(url) = sink.destination.url_mut() {
+            *url = audit::redact_url(url);
+        }
         let transport = options::render_transport(&sink.destination);
         let (position, (kind, options)) = (sink.position(), options::render(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
@@ -164,6 +178,7 @@ impl AuditService {
             position,
             lag,
             failure,
+            url_sha256: None,
         }
     }
 }
@@ -172,12 +187,8 @@ fn find(view: &AuthorizationContext<'_>, id: &str) -> Result<Sink, Error> {
     view::sink(view, id)?.ok_or_else(no_such_sink)
 }
 
-/// The path of a URL often contains a credential, so only callers who may change the sink see it.
-fn redact(authz: &AuthorizationContext<'_>, mut sink: Sink) -> Result<Sink, Error> {
-    if authz.allowed_rights(&Scope::Cluster, [Right::PutAuditSink])?.is_empty() {
-        sink.destination.hide_url_path();
-    }
-    Ok(sink)
+fn may_change(authz: &AuthorizationContext<'_>) -> Result<bool, Error> {
+    Ok(!authz.allowed_rights(&Scope::Cluster, [Right::PutAuditSink])?.is_empty())
 }
 
 fn no_such_sink() -> Error {

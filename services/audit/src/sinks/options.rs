@@ -9,6 +9,7 @@ use pipeline::Error;
 use values::{Patch, SinkKind, SyslogFraming};
 
 use crate::service::AuditOptions;
+use crate::urls::unredacted;
 use values::audit::{SinkOptions, SinkOptionsPatch, SinkTransport};
 
 const ROTATE_BYTES_DEFAULT: u64 = 100 << 20;
@@ -39,8 +40,8 @@ pub(super) fn apply_patch(
     patch: &SinkOptionsPatch,
     transport: &SinkTransport,
 ) -> Result<Destination, Error> {
-    let old = sink.map(|it| render(it.destination.clone()).1).unwrap_or_default();
-    let old_transport = sink.map(|it| render_transport(&it.destination)).unwrap_or_default();
+    let old = sink.map_or_default(|it| render(it.destination.clone()).1);
+    let old_transport = sink.map_or_default(|it| render_transport(&it.destination));
     let SinkOptionsPatch { url, address, tls, ca, path, rotate_bytes, keep, secret, authorization } =
         patch;
     let unchanged = [
@@ -63,8 +64,9 @@ pub(super) fn apply_patch(
             format_args!("is not for the kind {kind}, which takes {}", supported.join(", ")),
         ));
     }
-    let location =
-        url.over(old.url).or(address.over(old.address)).or(path.over(old.path)).unwrap_or_default();
+    let url = url.over(old.url.clone()).map(|url| unredacted(url, old.url));
+    let url = url.transpose().map_err(|reason| invalid("url", reason))?;
+    let location = url.or(address.over(old.address)).or(path.over(old.path)).unwrap_or_default();
     check_length(supported[0], &location)?;
     let ca = ca.over(old.ca);
     let tls = tls.over(old.tls).unwrap_or(false);

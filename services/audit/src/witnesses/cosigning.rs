@@ -80,7 +80,8 @@ impl AuditService {
         last: &WitnessCosignature,
         head: &SignedHead,
     ) -> Result<Vec<u8>, DeliveryError> {
-        let url = Url::parse(&witness.url, None, &self.options.hosts).map_err(SendError::from)?;
+        let url = self.decrypt_url(&witness.url).await?;
+        let url = Url::parse(&url, None, &self.options.hosts).map_err(SendError::from)?;
         let url =
             url.with_proxy(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();

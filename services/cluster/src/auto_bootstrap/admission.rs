@@ -12,9 +12,9 @@ use pipeline::Error;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use transport::Peers;
-use trust::{GrantStatement, MemberStatement};
+use trust::{GrantStatement, MemberStatement, auto_join_token_id};
 
-use super::config::{AutoBootstrap, auto_join_token_id};
+use super::config::AutoBootstrap;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 

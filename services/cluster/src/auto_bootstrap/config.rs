@@ -5,18 +5,17 @@
 //! that is not responding. Removing a member manually revokes the grant and ends automatic
 //! admission.
 
-use crypto::shared_secret::join_token;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crypto::shared_secret::{SharedSecret, UNTIL_REVOKED_MS};
 use model::{Change, CreateJoinToken, GrantJoins};
-use model_types::{Lineage, MemberRole, Span, Time, TokenId};
+use model_types::{Lineage, MemberRole, Span, Time};
 use pipeline::{EntropyError, Environment};
 use thiserror::Error;
 use tokio::sync::watch;
 use trust::{
     AdmissionGrant, GrantStatement, MemberStatement, Operators, Signature, StatementError,
-    TrustRoot, Voucher,
+    TrustRoot, Voucher, auto_join_token_id,
 };
 use zeroize::Zeroizing;
 
@@ -42,11 +41,6 @@ pub struct OperatorAuthorization {
     /// Host names allowed in every member's certificate. If empty, the configured names are used.
     pub names: BTreeSet<String>,
     pub names_signatures: Vec<Signature>,
-}
-
-/// Returns the ID of the join token that auto-bootstrap uses to admit members.
-pub fn auto_join_token_id(lineage: Lineage) -> TokenId {
-    TokenId(join_token(&lineage.0))
 }
 
 /// The parameters of a new cluster: its lineage (an ID that survives restores), its operators'

@@ -184,6 +184,9 @@ impl OperatorTakeover {
             })
         })?;
         let signs_grant = renew || (changes && admits);
+        if signs_grant {
+            self.check_not_revoked(auto_bootstrap)?;
+        }
         Ok(TakeoverStatements {
             operators: changes.then(|| statement.to_bytes()),
             grant: signs_grant
@@ -302,6 +305,7 @@ impl OperatorTakeover {
                 "the grant does not match the [bootstrap] configuration".into(),
             ));
         }
+        self.check_not_revoked(auto_bootstrap)?;
         self.auto_admission.revoke_grant(deadline).await?;
         let (token, grant) = auto_bootstrap.grant_changes(pinned, grant, &statement);
         self.handles.system.commit(token, deadline).await?;
@@ -311,6 +315,19 @@ impl OperatorTakeover {
             .commit_signed(grant, Action::GrantJoins, (&signers, None), deadline)
             .await?;
         Ok(())
+    }
+
+    fn check_not_revoked(&self, auto_bootstrap: &AutoBootstrap) -> Result<(), Error> {
+        let key = auto_bootstrap.statement(self.handles.local.lineage()).key;
+        if !self.handles.local.read(|view| view::revoked_bootstrap_keys(view))?.contains(&key) {
+            return Ok(());
+        }
+        Err(Error::WrongState(
+            "this bootstrap secret was revoked, or a lost host had it, so it never admits a node \
+             again. Make a new secret with `openssl rand -hex 32`, put it in `bootstrap.secret_file` \
+             on every node, and restart the nodes one at a time"
+                .into(),
+        ))
     }
 
     /// Background task that records the first use of the bootstrap token, after which it cannot be

@@ -1,4 +1,4 @@
-//! The findings about keys that applications need, and that are about to be erased.
+//! The findings about keys that applications need, and that are about to be erased or to stop encrypting.
 
 use model::{BlockedUse, ErasureCause, Key, PendingErasure};
 use values::Finding;
@@ -27,7 +27,26 @@ pub(super) fn endangered(facts: &Facts) -> Vec<Finding> {
         *unnamed_expiring,
         "will expire within 30 days while in use",
     ));
+    let (keys_near_limit, unnamed_near_limit) = &facts.keys_near_limit;
+    all.extend(keys_near_limit.iter().map(|(key, messages)| near_limit(key, *messages)));
+    all.extend(unnamed(
+        "message_limit",
+        *unnamed_near_limit,
+        "will reach the message limit of GCM",
+    ));
     all
+}
+
+fn near_limit(key: &Key, messages: u64) -> Finding {
+    let message = format!(
+        "The raw key {} in {} has encrypted {} % of the messages that GCM allows, and stops at 100 %. \
+         Rotate it once its clients store the version. Replace a KMIP object with a new one.",
+        key.name,
+        key.namespace,
+        messages * 100 / model::RAW_GCM_MESSAGES_MAX
+    );
+    let fix = format!("strongroom key rotate {} --namespace {}", key.name, key.namespace);
+    warning("message_limit", &message, &fix)
 }
 
 fn blocked(BlockedUse { key, version, at, destroy_at }: &BlockedUse) -> Finding {

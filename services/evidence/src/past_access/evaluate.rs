@@ -212,9 +212,12 @@ impl<'a> Evaluation<'a> {
         let mut grantor = PastCaller::load(self.past, &matcher(&grant.grantor.principal))?;
         if let Some(issuer) = grant.grantor.principal.issuer() {
             let groups = grant.grantor.groups.iter().map(|group| format!("{issuer}/{group}"));
-            grantor.caller.groups = Some(groups.collect());
             grantor.caller.mfa = Some(grant.grantor.mfa);
-            grantor.caller.name = Some(String::new());
+            if grant.grantor.groups.iter().all(|group| group != model_types::issuer::UNKNOWN_GROUPS)
+            {
+                grantor.caller.groups = Some(groups.collect());
+                grantor.caller.name = Some(String::new());
+            }
         }
         let Some(parent) = grant.parent else {
             return Ok(covered.and(&*self.meets(&grantor, Requirement::OwnAccess)?));

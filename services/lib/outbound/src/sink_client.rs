@@ -103,7 +103,7 @@ async fn post(
     // large) counts only for a single record, because a larger batch can be split and retried.
     // Other errors are retried even where OTLP forbids it, so that no audit record is dropped.
     if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
-        let message = error_message(response.body(), secrets);
+        let message = error_message(response.body(), url, secrets);
         return Err(SendError::BatchRejected { status, leaves: batch.leaves(), message });
     }
     success_body(response)
@@ -111,7 +111,7 @@ async fn post(
 
 /// Reduces a receiver's error body to one short, printable line. Auditors can read it, so any
 /// echoed credential is redacted.
-fn error_message(body: &[u8], secrets: &SinkSecrets) -> String {
+fn error_message(body: &[u8], url: &Url, secrets: &SinkSecrets) -> String {
     // OTLP error responses are JSON objects with a `message` field.
     let json: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let mut text = json["message"]
@@ -123,6 +123,9 @@ fn error_message(body: &[u8], secrets: &SinkSecrets) -> String {
                 text = text.replace(credential, "[redacted]");
             }
         });
+    }
+    for part in url.secret_parts() {
+        text = text.replace(part, "[redacted]");
     }
     let words: Vec<_> =
         text.split(|it: char| !it.is_ascii_graphic()).filter(|it| !it.is_empty()).collect();

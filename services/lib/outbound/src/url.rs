@@ -41,7 +41,7 @@ impl Url {
             Some("http") => RemoteEndpoint::new(host, port.unwrap_or(80), hosts)?,
             _ => return Err(DestinationError::Url),
         };
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let query = uri.query().map_or_default(|query| format!("?{query}"));
         let is_https = uri.scheme_str() == Some("https");
         let origin = Endpoint { is_https, authority, path: String::new() };
         Ok(Self { remote, origin, path: uri.path().to_owned(), query })
@@ -62,6 +62,12 @@ impl Url {
     #[must_use]
     pub fn with_client_certificate(self, certificate: Option<&ClientCertificate>) -> Self {
         Self { remote: self.remote.with_client_certificate(certificate), ..self }
+    }
+
+    /// The path segments and query values that are long enough to be a credential.
+    pub(crate) fn secret_parts(&self) -> impl Iterator<Item = &str> {
+        let parts = self.path.split('/').chain(self.query.split(['?', '&', '=']));
+        parts.filter(|part| part.len() >= 6)
     }
 
     /// The lowercase host, without a port or IPv6 brackets.

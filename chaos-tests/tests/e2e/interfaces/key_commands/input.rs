@@ -33,7 +33,8 @@ async fn commands_accept_or_explain_everyday_input() {
     fixture.run("key import age identity --new-version", 2).await;
     fixture.prints("key import age identity", "x25519").await;
     fixture.write("secret", "\u{feff}a secret of a webhook");
-    fixture.prints("key import hooks secret --algorithm hmac-sha256", "byte-order mark").await;
+    fixture.run("key import hooks secret --algorithm hmac-sha256", 1).await;
+    fixture.run("key import hooks secret --raw --algorithm hmac-sha256", 0).await;
     fixture.write("secret", "a secret of a webhook \n");
     fixture.prints("key import hooks secret --text --new-version", "white space").await;
 }

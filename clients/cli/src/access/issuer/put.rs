@@ -75,7 +75,7 @@ struct Options {
     /// The claim that lists groups: a name, a path such as `realm_access.roles`, or a JSON pointer
     #[arg(long, value_name = "CLAIM")]
     groups_claim: Option<String>,
-    /// Reject a JWT without the groups claim; set it if a policy forbids something to a group
+    /// Reject a JWT without the groups claim; by default, every `forbid` on a group applies to it
     #[arg(long, requires = "groups_claim")]
     require_groups: bool,
     /// Keep only the claimed groups that match this pattern, where `*` is any text; repeat it for each

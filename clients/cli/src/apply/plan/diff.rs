@@ -45,9 +45,11 @@ fn is_equivalent(kind: Kind, path: &str, new: &Value, wanted: &Fields, stored: &
         (Kind::Policy, "text", Value::String(text)) => {
             text.replace("\r\n", "\n").trim() == new_text.trim()
         }
-        // A caller who may not change the sink sees only the host of its URL.
+        // A caller who may not change the sink gets no digest, and can compare only the host.
         (Kind::Sink, "options.url", Value::String(url)) => {
-            url.strip_suffix("...").is_some_and(|origin| format!("{new_text}/").starts_with(origin))
+            let digest = hex::encode(crypto::sha256(new_text.as_bytes()));
+            *url == wire::redact_url(new_text)
+                && stored.get("url_sha256").is_none_or(|stored| *stored == digest)
         }
         (Kind::Sink, "transport.header", Value::Null) => {
             new_text == "authorization" && fields::text(stored, "kind") == "otlp"

@@ -23,7 +23,7 @@ pub struct Verify {
     /// Require this `iss`
     #[arg(long, value_name = "URL")]
     issuer: Option<String>,
-    /// Require this among the values of `aud`
+    /// Require this among the values of `aud`; without it, a token that has `aud` is rejected
     #[arg(long, value_name = "TEXT")]
     audience: Option<String>,
     /// A file with the token, `-` for stdin
@@ -92,6 +92,9 @@ impl Verify {
             Err("it has another issuer")
         } else if self.audience.as_ref().is_some_and(|audience| !has("aud", audience)) {
             Err("it is for another audience")
+        } else if self.audience.is_none() && claims.contains_key("aud") {
+            // RFC 7519, section 4.1.3.
+            Err("it has `aud`, so you must name your own audience with --audience")
         } else {
             Ok(())
         }
@@ -119,6 +122,15 @@ fn a_token_must_be_current_and_for_the_expected_parties() {
     ] {
         let mut claims = json!({"iss": "i", "aud": "a", "exp": 1_000.5});
         claims[field] = value;
+        let checked = verify.check_claims(claims.as_object().unwrap(), Time(1_000_000));
+        assert_eq!(checked.is_ok(), is_valid, "{claims}");
+    }
+    let verify = Verify { issuer: None, audience: None, ..verify };
+    for (claims, is_valid) in [
+        (json!({"exp": 2_000}), true),
+        (json!({"exp": 2_000, "aud": "a"}), false),
+        (json!({"exp": 2_000, "aud": []}), false),
+    ] {
         let checked = verify.check_claims(claims.as_object().unwrap(), Time(1_000_000));
         assert_eq!(checked.is_ok(), is_valid, "{claims}");
     }

@@ -1,12 +1,15 @@
 """Key material on its way in and out: import, export, and the backup of one key."""
 
-from datetime import datetime
+import base64
+import hashlib
+from datetime import UTC, datetime
 from typing import Unpack, overload
 
 from .._encoding import given, only_bytes
 from .._options import Conditions
-from .._request import BackupRecipient, KeyBackup, Request, key_path
+from .._request import BackupRecipient, KeyBackup, PendingImport, Request, key_path
 from ..models import ImportParameters, Key, KeyFormat, KeyMaterial, Scheme
+from ..problems import ApprovalRequired, StrongroomError, Unreachable
 from ..sealing import Sealed, seal
 from .changes import AsyncChanges
 
@@ -20,13 +23,26 @@ class AsyncTransfer(AsyncChanges):
         """Bring raw bytes, a seed or PKCS#8 DER into a key whose `origin` is `external`. Needs `cryptography`.
 
         This is `import_parameters`, `sealing.seal` and `import_sealed`. After an indefinite error, read the key.
+        After `ApprovalRequired`, repeat the call on this client with the same arguments once it is approved.
         """
         only_bytes(material=material)
-        parameters = await self.import_parameters(name)
-        sealed = seal(parameters, material)
-        return await self.import_sealed(
-            name, parameters.import_id, sealed, material_expires_at=material_expires_at, new_version=new_version
-        )
+        pending = self._caller._pending_imports
+        request = (self._caller._namespace, name, hashlib.sha256(material).digest(), material_expires_at, new_version)
+        # An approval covers exactly these bytes, and sealing is randomized.
+        if request not in pending or pending[request].expires_at <= datetime.now(UTC):
+            parameters = await self.import_parameters(name)
+            pending[request] = PendingImport(parameters.import_id, seal(parameters, material), parameters.expires_at)
+        import_id, sealed, _ = attempt = pending.pop(request)
+        try:
+            return await self.import_sealed(
+                name, import_id, sealed, material_expires_at=material_expires_at, new_version=new_version
+            )
+        except StrongroomError as error:
+            if isinstance(error, ApprovalRequired):
+                error.secrets = {"sealed": base64.b64encode(sealed).decode()}
+            if isinstance(error, ApprovalRequired | Unreachable) or not error.is_definite:
+                pending[request] = attempt
+            raise
 
     @overload
     async def import_parameters(

@@ -8,7 +8,7 @@ import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import httpx
 
@@ -17,15 +17,13 @@ from .._encoding import decode
 from .._failure import Failure, Happened, judge
 from .._local import ProcessLocal
 from .._reloading import Reloading
-from .._request import LOGIN, Answer, DryRun, Request, path_in, with_receipt
+from .._request import LOGIN, Answer, DryRun, PendingImport, Request, path_in, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
 from .._settings import Settings, checked, checked_namespace, credential_file
 from .._spread import LoadBalancer
 from ..problems import ConfigurationError, UnexpectedAnswer, Unreachable
 from .pool import Pool
 from .renewal import Renewal
-
-T = TypeVar("T")
 
 CONNECT_SECONDS = 1.0
 DEADLINE_MIN = 0.001
@@ -78,6 +76,7 @@ class Caller:
         self._limits = Limits(deadline, attempt_timeout)
         self._check_request_id = check_request_id
         self._answered_last = [0]
+        self._pending_imports: dict[object, PendingImport] = {}
         nodes = len(self._addresses)
         self._balancers = ProcessLocal(lambda: LoadBalancer(nodes, time.monotonic)) if load_balancing else None
 
@@ -121,20 +120,20 @@ class Caller:
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._addresses})"
 
-    def _ask(self, request: Request, kind: type[T]) -> T:
+    def _ask[T](self, request: Request, kind: type[T]) -> T:
         """The answer as `kind`. Whatever is wrong with it, the error has the idempotency key."""
         with request.named_in_errors():
             answer = self._send(request)
             return with_receipt(decode(kind, answer.document()), answer.receipt)
 
-    def _change(self, request: Request, kind: type[T]) -> T | None:
+    def _change[T](self, request: Request, kind: type[T]) -> T | None:
         """The same for a change. A dry run has no answer."""
         if not request.is_dry_run:
             return self._ask(request, kind)
         self._ask(request, DryRun)
         return None
 
-    def _pages(self, kind: type[T], path: str, plural: str, query: Mapping[str, str]) -> Iterator[T]:
+    def _pages[T](self, kind: type[T], path: str, plural: str, query: Mapping[str, str]) -> Iterator[T]:
         query = {"page_size": str(PAGE_SIZE), **query}
         while True:
             request = Request.read(path, query)

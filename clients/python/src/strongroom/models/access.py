@@ -36,6 +36,8 @@ class Token:
     principal: str | None = None
     owner: str | None = None
     """The principal that made it."""
+    created_by: list[str] = field(default_factory=list)
+    """The `owner`, and the people who made it through other tokens or machines."""
     parent: str | None = None
     """The id of the token whose child it is."""
     source: list[str] = field(default_factory=list)

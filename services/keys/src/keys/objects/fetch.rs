@@ -102,6 +102,7 @@ impl KeyService {
             let plain = encode(&key, options.is_traditional)?;
             let bytes = plain.len();
             let under = under.as_ref().map(|candidates| &candidates[0]);
+            let mut pending = PendingResult::with_capacity(1);
             let material = match under.zip(options.wrapping.clone()) {
                 None => FetchedMaterial::Plain(plain),
                 Some((under, KeyWrapping { mut cipher, is_ttlv, .. })) => {
@@ -110,11 +111,11 @@ impl KeyService {
                     let item =
                         RawEncryption { plaintext: &plaintext, cipher: &cipher, version: None };
                     item.check(&under.key)?;
+                    pending.details.extend(item.audit_detail());
                     let ciphertext = item.run(under, &*key_access.material(under).await?)?.bytes;
                     FetchedMaterial::Wrapped { ciphertext, iv: cipher.iv }
                 }
             };
-            let mut pending = PendingResult::with_capacity(1);
             let fetched = FetchedObject { algorithm, description, material };
             pending.push(Ok(fetched), Some(usable.id()), under.map(UsableVersion::id), bytes);
             Ok(pending)
@@ -221,7 +222,7 @@ fn find_wrapping_key(
         VersionSelector::default(),
         permission,
     )?;
-    check_encryption(authz, Right::Wrap, &key, key.primary, &wrapping.cipher).map(|()| candidates)
+    check_encryption(authz, &key, key.primary, &wrapping.cipher).map(|()| candidates)
 }
 
 /// Encodes a Key Value structure that holds `material` as its Key Material. This cannot be left to

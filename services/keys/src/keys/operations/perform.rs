@@ -29,6 +29,11 @@ pub trait OperationItem: Sync {
         &[]
     }
 
+    /// What the audit record says about this item, as a name and a value.
+    fn audit_detail(&self) -> Option<(String, String)> {
+        None
+    }
+
     /// Runs before the key's algorithm and state are checked, so that it can hide them from the caller.
     fn check_access(&self, _: &AuthorizationContext<'_>, _: &model::Key) -> Result<(), Error> {
         Ok(())
@@ -201,6 +206,7 @@ impl KeyAccess<'_> {
             let (usable, output) = self.run(*item, &candidates).await?;
             let result = output.map(|output| output.with_version(usable));
             let id = Some(usable.id());
+            pending.details.extend(item.audit_detail());
             if item.key_use().operation() == Operation::Protect {
                 pending.push(result, None, id, item.bytes());
             } else {

@@ -7,7 +7,7 @@ use crypto::key::Key;
 use crypto::raw_aes::{Cipher, CipherError};
 use model::view;
 use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
-use model_types::{CipherMode, Effect, KeyName, KeyUse, Right, Scope, Version};
+use model_types::{CipherMode, KeyName, KeyUse, Right, Scope, Version};
 use pipeline::{AuthorizationContext, Context, Error, RequestContext};
 use serde::{Deserialize, Serialize};
 use wrapping::internal;
@@ -46,7 +46,11 @@ pub(crate) struct RawEncryption<'a> {
     pub(crate) version: Option<Version>,
 }
 
-struct RawDecryption<'a>(&'a RawDecryptItem, KeyUse);
+struct RawDecryption<'a> {
+    item: &'a RawDecryptItem,
+    key_use: KeyUse,
+    tries_all: bool,
+}
 
 impl KeyService {
     /// Encrypts with `version`, or else with the primary one. Generates a random IV if `cipher` has none.
@@ -62,7 +66,7 @@ impl KeyService {
         cipher.ensure_iv().map_err(|error| internal(error.into()))?;
         let item = RawEncryption { plaintext, cipher: &cipher, version };
         let condition = |authz: &AuthorizationContext<'_>, key: &model::Key| {
-            check_encryption(authz, Right::Encrypt, key, version.unwrap_or(key.primary), &requested)
+            check_encryption(authz, key, version.unwrap_or(key.primary), &requested)
         };
         let done = self.perform_if(request, name, &[&item], &condition).await?.remove(0)?;
         Ok(RawCiphertext { ciphertext: done.output.bytes, iv: cipher.iv, version: done.version })
@@ -83,8 +87,12 @@ impl KeyService {
                 caller_and_key.get_or_init(|| (authz.caller().principal.clone(), key.id));
             self.decrypt_failures.check(caller_and_key, self.local.now())
         };
-        let results =
-            self.perform_if(request, name, &[&RawDecryption(item, key_use)], &condition).await;
+        // Only these modes can tell a wrong key version from the right one.
+        let is_authenticated =
+            matches!(item.cipher.mode, CipherMode::Gcm | CipherMode::Kw | CipherMode::Kwp);
+        let tries_all = is_authenticated && request.origin.hints.omits_version;
+        let decryption = RawDecryption { item, key_use, tries_all };
+        let results = self.perform_if(request, name, &[&decryption], &condition).await;
         let result = results.and_then(|mut results| results.remove(0));
         // A follower forwards a failed decryption to the leader with `NotLeader`, so count that
         // error too.
@@ -97,14 +105,13 @@ impl KeyService {
     }
 }
 
-/// Checks that the caller may use `right` to encrypt with `cipher`, which has an IV only if the
+/// Checks that the caller may encrypt with `cipher`, which has an IV only if the
 /// caller chose one.
 ///
 /// A caller who chooses the block cipher's input can compute the key stream of any `ctr` or `gcm`
 /// ciphertext, and so decrypt it.
 pub(crate) fn check_encryption(
     authz: &AuthorizationContext<'_>,
-    right: Right,
     key: &model::Key,
     version: Version,
     cipher: &Cipher,
@@ -116,14 +123,7 @@ pub(crate) fn check_encryption(
     let scope = Scope::Key(key.namespace.clone(), key.name.clone());
     // The key stream does not depend on the AAD, so a permission for one AAD is not enough.
     let context = Context { version: version.0, ..authz.policy_context() };
-    match cipher.mode {
-        // Encrypting a ciphertext again with its IV is the same operation as decrypting it.
-        CipherMode::Ctr | CipherMode::Gcm => authz.require(Right::Decrypt, &scope, context),
-        CipherMode::Cbc | CipherMode::Ecb => {
-            authz.check_effect((right, Effect::Decrypt), &scope, context)
-        }
-        CipherMode::Kw | CipherMode::Kwp => Ok(()),
-    }
+    authz.require(Right::Decrypt, &scope, context)
 }
 
 /// Rejects ECB, which reveals equal blocks, unless the cluster allows it.
@@ -150,6 +150,11 @@ fn invalid(error: CipherError) -> Error {
 }
 
 impl OperationItem for RawEncryption<'_> {
+    fn audit_detail(&self) -> Option<(String, String)> {
+        let (name, value) = model::RAW_GCM_DETAIL;
+        (self.cipher.mode == CipherMode::Gcm).then(|| (name.to_owned(), value.to_owned()))
+    }
+
     fn key_use(&self) -> KeyUse {
         KeyUse::RawEncrypt
     }
@@ -180,30 +185,32 @@ impl OperationItem for RawEncryption<'_> {
 
 impl OperationItem for RawDecryption<'_> {
     fn key_use(&self) -> KeyUse {
-        self.1
+        self.key_use
     }
 
-    // Most modes cannot tell a wrong key from the right one, so only one version is tried.
     fn version_selector(&self) -> VersionSelector {
-        let accepts_compromised = self.0.accept_compromised;
-        VersionSelector { accepts_compromised, ..VersionSelector::exact_or_primary(self.0.version) }
+        VersionSelector {
+            version: self.item.version,
+            tries_all: self.tries_all,
+            accepts_compromised: self.item.accept_compromised,
+        }
     }
 
     fn bytes(&self) -> usize {
-        self.0.ciphertext.len()
+        self.item.ciphertext.len()
     }
 
     fn aad(&self) -> &[u8] {
-        &self.0.cipher.aad
+        &self.item.cipher.aad
     }
 
     fn check(&self, key: &model::Key) -> Result<(), Error> {
-        check::length("ciphertext", self.0.ciphertext.len(), PLAINTEXT_MAX + OVERHEAD_MAX)?;
-        check_cipher(&self.0.cipher, key)
+        check::length("ciphertext", self.item.ciphertext.len(), PLAINTEXT_MAX + OVERHEAD_MAX)?;
+        check_cipher(&self.item.cipher, key)
     }
 
     fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        let plaintext = self.0.cipher.decrypt(key.stored(), &self.0.ciphertext);
+        let plaintext = self.item.cipher.decrypt(key.stored(), &self.item.ciphertext);
         plaintext.map(OperationOutput::secret).map_err(|_| Error::Cryptographic)
     }
 }

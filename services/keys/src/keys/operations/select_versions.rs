@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crypto::key::PublicKey;
-use model::{Key, KeyState, KeyVersion, WrappedMaterial};
+use model::{Key, KeyState, KeyVersion, WrappedMaterial, view};
 use model_types::limits::TRIED_VERSIONS_MAX;
 use model_types::{KeyId, KeyUse, Operation, Right, State, StateRule, Time, Version};
 use pipeline::{AuthorizationContext, EntityKind, Error, ErrorDetail, RequestContext};
@@ -145,8 +145,12 @@ impl<'a> VersionFinder<'a> {
         let one = |version| {
             self.load_usable(key, version, key_use.operation(), selector.accepts_compromised)
         };
-        if selector.version.is_some() || !selector.tries_all {
-            return Ok([one(selector.version.unwrap_or(key.primary))?].into());
+        if let Some(version) = selector.version {
+            return Ok([one(version)?].into());
+        }
+        if !selector.tries_all {
+            self.check_unambiguous(key)?;
+            return Ok([one(key.primary)?].into());
         }
         let oldest = key.decrypt_from().0;
         let latest = key.latest().0;
@@ -159,6 +163,22 @@ impl<'a> VersionFinder<'a> {
             (oldest..=latest).rev().map(Version).flat_map(one).collect();
         // If no version is usable, report the primary version's error, which is the most helpful.
         if candidates.is_empty() { Ok([one(key.primary)?].into()) } else { Ok(candidates) }
+    }
+
+    /// Fails if the caller must name a version, because a wrong one would give a wrong result.
+    fn check_unambiguous(&self, key: &Key) -> Result<(), Error> {
+        if !self.authz.request().origin.hints.omits_version
+            || key.latest() == Version::FIRST
+            || !view::has_format_8(&self.authz.untracked())?
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "`version` is required, because the key {} has had several versions and each gives \
+             another result: name the version of your data, or `primary` for new data",
+            key.name
+        );
+        Err(Error::invalid_field("version", message))
     }
 
     fn load_usable(

@@ -128,7 +128,7 @@ impl<'a> Session<'a> {
         let mut builder =
             endpoint.request(Method::POST, target).header(CONTENT_TYPE, post.media_type);
         for (name, value) in &post.headers {
-            builder = builder.header(*name, value.as_str());
+            builder = builder.header(*name, value.as_bytes());
         }
         let request = builder.body(Bytes::from_owner(post.body)).map_err(io::Error::other)?;
         let (mut head, body) = request.into_parts();
