@@ -30,7 +30,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import (
 
 # The syslog parser needs lark 0.6, which imports two modules under names that Python 3.15 dropped.
 sys.modules.update(sre_parse=re._parser, sre_constants=re._constants)
-from syslog_rfc5424_parser import SyslogMessage  # noqa: E402
+from syslog_rfc5424_parser import SyslogMessage
 
 SECRET = Path("secret").read_text("utf-8-sig").strip()
 DOWN = Path("down")

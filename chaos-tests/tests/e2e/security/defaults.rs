@@ -179,7 +179,7 @@ async fn a_redacted_url_can_be_approved_sent_back_and_compared() {
         json!({"witnesses": [{"url": format!("http://{http}/{SECRET}"), "vkey": vkey}]});
     team.enable_dual_control();
     let mut shown = Vec::new();
-    for (call, body) in [("POST /v1/audit/sinks", sink), ("POST /v1/audit/witnesses", witnesses)] {
+    for (call, body) in [("POST /v1/audit/sinks", sink), ("PATCH /v1/audit/witnesses", witnesses)] {
         let pending = held(team.ann.send(call, body.clone()).await);
         let request = approve(&team.bob, &pending).await.ok();
         assert!(request.to_string().contains(&format!("{http}/...")), "{request}");
@@ -194,7 +194,7 @@ async fn a_redacted_url_can_be_approved_sent_back_and_compared() {
         "audit sinks list -o json",
         "audit witnesses list",
         "export-config --out exported",
-        "apply exported --check",
+        "apply --file exported --check",
     ] {
         printed += &run_cli(cluster, line, 0);
     }
@@ -207,7 +207,7 @@ async fn a_redacted_url_can_be_approved_sent_back_and_compared() {
     fs::write(secrets.join("siem.secret"), "s").unwrap();
     for (content, code) in [(url.clone(), 0), (format!("{url}2"), 2)] {
         fs::write(secrets.join("siem.url"), content).unwrap();
-        run_cli(cluster, "apply exported --check", code);
+        run_cli(cluster, "apply --file exported --check", code);
     }
 }
 

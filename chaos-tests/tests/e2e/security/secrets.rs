@@ -96,7 +96,7 @@ async fn no_secret_input_is_in_a_response_approval_export_log_or_file() {
             "POST /v1/audit/sinks",
             sink("otlp", format!("?key={}", secret("query")), "authorization", secret("header")),
         ),
-        ("POST /v1/audit/witnesses", json!({"witnesses": [witness]})),
+        ("PATCH /v1/audit/witnesses", json!({"witnesses": [witness]})),
     ];
     let material = outside.path().join("material");
     fs::write(&material, secret("imported")).unwrap();
