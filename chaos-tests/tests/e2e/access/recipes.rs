@@ -337,6 +337,23 @@ async fn a_revocation_lists_remaining_credentials(fixture: &ShellFixture) {
         &fixture.admin("strongroom principal revoke user:corp/ann", 0).await,
         &["no token or machine that it created"],
     );
+    let leak = "export STRONGROOM_NAMESPACE=shop
+        strongroom machine create shared
+        strongroom token create leaked --role admin --ttl 1h -o name > leaked
+        strongroom token create left --role admin --ttl 1h --token-file leaked -o name > left
+        strongroom machine secret create shared --token-file leaked
+        strongroom token revoke $(cut -d. -f2 leaked)
+        strongroom principal revoke token:$(cut -d. -f2 leaked) --revoke-created";
+    assert_contains_all(&fixture.admin(leak, 2).await, &["(\"left\")", "machine show shared"]);
+    fixture.admin("strongroom machine show shared --namespace shop", 0).await;
+    // Only the audit log links a principal with every role to what it created indirectly.
+    let chain = "strongroom token create all --role admin,operator,officer,auditor,user --cluster --ttl 1h -o name > all
+        strongroom token create middle --role admin --ttl 1h --token-file all -o name > middle
+        strongroom token create last --role admin --ttl 1h --token-file middle -o name
+        strongroom machine secret create shared --namespace shop --token-file all
+        strongroom token revoke $(cut -d. -f2 middle)
+        strongroom principal revoke token:$(cut -d. -f2 all) --revoke-created";
+    assert_contains_all(&fixture.admin(chain, 2).await, &["(\"last\")", "machine show shared"]);
     assert_contains_all(
         &fixture.admin("strongroom issuer delete corp", 0).await,
         &["any new issuer with this name"],

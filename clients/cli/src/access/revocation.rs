@@ -27,13 +27,13 @@ pub enum PrincipalCommand {
     /// If tokens or machines that it created stay valid, the command lists them and exits with 2,
     /// unless you pass --revoke-created or --keep-created.
     Revoke {
-        /// The principal: `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
+        /// The principal: `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT`, `machine:ID` or `token:ID`
         principal: String,
         /// Revoke credentials issued before this time (RFC 3339, or a duration from now); default:
         /// now
         #[arg(long, value_name = "TIME", value_parser = values::ahead)]
         not_before: Option<Time>,
-        /// Also revoke the tokens and machines that it created, or created credentials for
+        /// Also revoke the tokens and machines that it created, directly or through others
         #[arg(long, conflicts_with = "keep_created")]
         revoke_created: bool,
         /// Keep those tokens and machines
@@ -67,28 +67,50 @@ pub enum CredentialCommand {
     Resume(suspended::Resume),
 }
 
+fn report_revocation(RevokePrincipal { principal, not_before }: &RevokePrincipal) {
+    let issued = not_before.map_or_else(|| "later".into(), |time| format!("after {time}"));
+    notice(format!(
+        "revoked {principal}; a credential that is issued {issued} is valid, unless you also remove \
+         its bindings and policies"
+    ));
+    if let Some(id) = principal.strip_prefix("token:") {
+        notice(format!(
+            "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
+        ));
+    }
+}
+
 impl PrincipalCommand {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self::Revoke { principal, not_before, revoke_created, keep_created } = self;
         let body = RevokePrincipal { principal, not_before };
         let client = global.client()?;
-        client.revoke_principal(&body).await?;
-        let issued = not_before.map_or_else(|| "later".into(), |time| format!("after {time}"));
-        notice(format!(
-            "revoked {}; a credential that is issued {issued} is valid, unless you also remove its \
-             bindings and policies",
-            body.principal
-        ));
-        if let Some(id) = body.principal.strip_prefix("token:") {
-            notice(format!(
-                "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
-            ));
-        }
+        let result = client.revoke_principal(&body).await;
+        // A token or machine that was revoked earlier no longer exists, but what it created may.
+        let may_be_gone = |error: &client::Error| {
+            let is_credential =
+                ["token:", "machine:"].iter().any(|kind| body.principal.starts_with(kind));
+            is_credential && error.code() == Some(wire::Code::InvalidArgument)
+        };
+        let missing = match result {
+            Ok(()) => {
+                report_revocation(&body);
+                None
+            }
+            Err(error) if may_be_gone(&error) => Some(error),
+            Err(error) => return Err(error.into()),
+        };
         let mut footprint = Footprint::search(&client, &body.principal).await;
+        if let Some(error) = missing {
+            if !footprint.has_credentials() {
+                return Err(error.into());
+            }
+            notice(format!("warning: {error}"));
+        }
         if revoke_created {
             footprint.revoke_all(&client).await;
         }
-        match footprint.remainder() {
+        match footprint.remainder(keep_created) {
             Some(remainder) if keep_created => notice(remainder),
             Some(remainder) => return Err(CliError::Rejected(remainder)),
             None => notice("no token or machine that it created is still valid"),

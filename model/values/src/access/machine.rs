@@ -34,9 +34,13 @@ pub struct Machine {
     /// logins. Omitted when machines are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<MachineSecret>,
-    /// The principals that created the machine, or a credential for it that may still be valid.
+    /// The principals that created the machine, directly or through other credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub created_by: Vec<String>,
+    /// The principals that created a credential for the machine that has not expired. Revoking the
+    /// credential does not remove them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub credentials_by: Vec<String>,
     pub created_at: Time,
     pub revision: u64,
 }

@@ -184,12 +184,12 @@ fn render_machine(
         created_at: render::time(it.created_at),
         expires_at: render::time(it.expires_at),
     };
-    let keepers =
-        machine.keepers.iter().filter(|(_, until)| **until > now).map(|(keeper, _)| keeper);
-    let creators: std::collections::BTreeSet<_> =
-        machine.persons.iter().chain(keepers).chain([&machine.owner]).collect();
+    let keepers = machine.keepers.iter().filter(|(_, until)| **until > now);
+    let mut creators = machine.persons.clone();
+    creators.insert(machine.owner.clone());
     messages::Machine {
-        created_by: creators.into_iter().map(Principal::to_string).collect(),
+        created_by: creators.iter().map(Principal::to_string).collect(),
+        credentials_by: keepers.map(|(keeper, _)| keeper.to_string()).collect(),
         id: machine.id.to_string(),
         name: machine.name.to_string(),
         namespace: machine.namespace.to_string(),

@@ -10,22 +10,27 @@ use wire::{Code, Time, Token};
 use crate::display::output::{count, notice};
 
 const LISTED_MAX: usize = 20;
+const LOG_SEARCH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Footprint {
     created: Vec<Created>,
+    /// Other people's machines for which it created a credential. The cluster does not record which
+    /// credential that is, and revoking the machine would stop its other users.
+    shared: Vec<Created>,
     /// The places that could not be searched, with the reasons.
     failures: Vec<String>,
 }
 
 /// A token or machine that is still valid.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Created {
     /// `token:ID` or `machine:ID`.
     principal: String,
     namespace: String,
     name: String,
     creators: Vec<String>,
+    credentials_by: Vec<String>,
 }
 
 impl Footprint {
@@ -50,8 +55,27 @@ impl Footprint {
                 footprint.failures.push(format!("the namespace {namespace} ({error})"));
             }
         }
-        footprint.created = descendants(all, principal);
-        if footprint.remainder().is_none()
+        // The search must also work for a caller who may not read the audit log.
+        let logged =
+            tokio::time::timeout(LOG_SEARCH_TIMEOUT, access_changes(client, principal)).await;
+        if let Ok(Ok(changes)) = logged {
+            add_logged_creator(&mut all, &changes, principal);
+        }
+        if all
+            .iter()
+            .any(|other| other.principal.starts_with("machine:") && other.creators.is_empty())
+        {
+            footprint
+                .failures
+                .push("a node of release 0.5, which names no machine's creator".into());
+        }
+        footprint.created = take_descendants(&mut all, principal);
+        let is_own = |by: &String| {
+            by == principal || footprint.created.iter().any(|own| own.principal == *by)
+        };
+        all.retain(|other| other.credentials_by.iter().any(is_own));
+        footprint.shared = all;
+        if footprint.remainder(false).is_none()
             && matches!(is_known(client, &namespaces, principal).await, Ok(false))
         {
             notice(format!(
@@ -83,18 +107,33 @@ impl Footprint {
         }
     }
 
-    /// Describes what is still valid, or may be.
-    pub(super) fn remainder(&self) -> Option<String> {
+    pub(super) fn has_credentials(&self) -> bool {
+        !self.created.is_empty() || !self.shared.is_empty()
+    }
+
+    /// Describes what is still valid, or may be. `is_kept` says that the user has chosen so.
+    pub(super) fn remainder(&self, is_kept: bool) -> Option<String> {
         let mut lines = Vec::new();
         if !self.created.is_empty() {
+            let choice = if is_kept {
+                "To revoke"
+            } else {
+                "Run this again with --revoke-created or --keep-created, or revoke"
+            };
             lines.push(format!(
-                "the principal is revoked, but created {} that can still be used. Run this again \
-                 with --revoke-created or --keep-created, or revoke some of them:",
+                "the principal is revoked, but created {} that can still be used. {choice} some of them:",
                 count(self.created.len() as u64, "credential")
             ));
             lines.extend(self.created.iter().take(LISTED_MAX).map(Created::command));
             lines.extend((self.created.len() > LISTED_MAX).then(|| "  ...".to_owned()));
         }
+        lines.extend(self.shared.iter().map(|Created { name, namespace, .. }| {
+            format!(
+                "the principal created a credential for someone else's machine. Revoke the secrets and \
+                 certificates that you do not recognize, and then pass --keep-created:\n  \
+                 strongroom machine show {name} --namespace {namespace}"
+            )
+        }));
         if let Some(first) = self.failures.first() {
             lines.push(format!(
                 "the principal is revoked, but its tokens and machines could not be searched for in \
@@ -125,18 +164,68 @@ async fn list(client: &Client, namespace: &str, all: &mut Vec<Created>) -> Resul
         namespace: namespace.to_owned(),
         name: token.name,
         creators: token.created_by.into_iter().chain(token.owner).collect(),
+        credentials_by: Vec::new(),
     }));
     all.extend(client.machines().await?.into_iter().map(|machine| Created {
         principal: machine.principal,
         namespace: machine.namespace,
         name: machine.name,
         creators: machine.created_by,
+        credentials_by: machine.credentials_by,
     }));
     Ok(())
 }
 
+async fn access_changes(
+    client: &Client,
+    principal: &str,
+) -> Result<Vec<wire::AccessRecord>, Error> {
+    let client = client.without_namespace();
+    let mut query =
+        wire::ActivityQuery { principals: vec![principal.to_owned()], ..Default::default() };
+    let mut changes = Vec::new();
+    loop {
+        let part = client.activity(&query).await?;
+        changes.extend(part.access_changes);
+        if part.next_leaf.is_none() {
+            return Ok(changes);
+        }
+        query.principals = part.principals;
+        query.next_leaf = part.next_leaf;
+    }
+}
+
+/// Adds what only the audit log knows. The state records a principal that has every role only as
+/// the direct creator of a token or machine, so that it can still approve their requests.
+fn add_logged_creator(all: &mut [Created], changes: &[wire::AccessRecord], principal: &str) {
+    let mut own = BTreeSet::from([principal.to_owned()]);
+    let mut holders = BTreeSet::new();
+    for change in changes {
+        if !own.contains(&change.principal) {
+            continue;
+        }
+        let named = |kind: &str| change.details.get(kind).map(|id| format!("{kind}:{id}"));
+        match change.action.as_str() {
+            "create_token" => own.extend(named("token")),
+            "create_machine" => own.extend(named("machine")),
+            "create_machine_secret" => holders.extend(named("machine")),
+            "create_access_key" | "register_certificate" => {
+                holders.extend(change.details.get("subject").cloned());
+            }
+            _ => {}
+        }
+    }
+    for other in all {
+        if own.contains(&other.principal) {
+            other.creators.push(principal.to_owned());
+        } else if holders.contains(&other.principal) && other.principal.starts_with("machine:") {
+            other.credentials_by.push(principal.to_owned());
+        }
+    }
+}
+
 /// Returns what `principal` created, and what those tokens and machines created in turn.
-fn descendants(mut others: Vec<Created>, principal: &str) -> Vec<Created> {
+fn take_descendants(others: &mut Vec<Created>, principal: &str) -> Vec<Created> {
     others.retain(|created| created.principal != principal);
     let mut found = Vec::new();
     let mut creators = BTreeSet::from([principal.to_owned()]);
@@ -195,14 +284,16 @@ mod tests {
             namespace: "default".into(),
             name: "$(reboot)".into(),
             creators: vec![by],
+            ..Created::default()
         };
         let mut all: Vec<_> = (1..26).rev().map(|n| token(n, format!("token:{}", n - 1))).collect();
         all.push(token(99, "user:a/b".into()));
-        let footprint = Footprint { created: descendants(all, "token:0"), failures: Vec::new() };
-        let text = footprint.remainder().unwrap();
+        let footprint =
+            Footprint { created: take_descendants(&mut all, "token:0"), ..Footprint::default() };
+        let text = footprint.remainder(false).unwrap();
         assert_eq!(text.matches("strongroom token revoke").count(), LISTED_MAX);
         assert!(text.contains("25 credentials") && !text.contains("reboot"), "{text}");
-        let unsearched = Footprint { created: Vec::new(), failures: vec!["shop".into()] };
-        assert!(unsearched.remainder().unwrap().contains("could not be searched"));
+        let unsearched = Footprint { failures: vec!["shop".into()], ..Footprint::default() };
+        assert!(unsearched.remainder(false).unwrap().contains("could not be searched"));
     }
 }
