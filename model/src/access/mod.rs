@@ -38,7 +38,7 @@ pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeG
 pub use later_revocations::{LaterRevocation, later_revocations};
 pub use names::{NamedCredential, NamedCredentials};
 pub use openid_keys::{OPENID_KEYS_MAX, OpenidKey, SetOpenidKey};
-pub use restrictions::{ForbidPolicy, KeyRestrictions, ListedRestrictions};
+pub use restrictions::{ForbidPolicy, Forbids, KeyRestrictions, ListedRestrictions, ParseForbids};
 pub use state::*;
 pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};
 pub use tombstones::AccessTombstones;

@@ -41,6 +41,7 @@ impl ApplyContext<'_> {
         &mut self,
         tombstones: &AccessTombstones,
         succeeded: Option<SuccessionPoint>,
+        parse_forbids: crate::ParseForbids,
     ) -> Result<Vec<SuccessionNote>, ApplyError> {
         let mut notes = Vec::new();
         self.visit(&CREDENTIAL_TABLES, &mut |context, record| {
@@ -50,7 +51,9 @@ impl ApplyContext<'_> {
             context.delete(record)
         })?;
         match &tombstones.rules {
-            Some(listed) => notes.extend(self.revoke_unlisted_rules(listed, succeeded)?),
+            Some(listed) => {
+                notes.extend(self.revoke_unlisted_rules(listed, succeeded, parse_forbids)?);
+            }
             None => notes.push(SuccessionNote::RulesNotCovered),
         }
         // Bindings come last, so that those of revoked tokens and machines need no notes.
@@ -73,6 +76,7 @@ impl ApplyContext<'_> {
         &mut self,
         listed: &BTreeSet<String>,
         succeeded: Option<SuccessionPoint>,
+        parse_forbids: crate::ParseForbids,
     ) -> Result<Vec<SuccessionNote>, ApplyError> {
         let mut notes = Vec::new();
         let had_kit = !view::kits(&self.draft)?.is_empty();
@@ -80,7 +84,7 @@ impl ApplyContext<'_> {
             if !rule_fingerprints::of_record(record)?.iter().all(|rule| listed.contains(rule))
                 && !is_after(succeeded, record)?
             {
-                notes.extend(context.revoke_rule(record, listed)?);
+                notes.extend(context.revoke_rule(record, listed, parse_forbids)?);
             }
             Ok(())
         })?;
@@ -112,6 +116,7 @@ impl ApplyContext<'_> {
         &mut self,
         (key, value): &Record,
         listed: &BTreeSet<String>,
+        parse_forbids: crate::ParseForbids,
     ) -> Result<Option<SuccessionNote>, ApplyError> {
         let revocation = match key[0] {
             tables::KIT => {
@@ -135,8 +140,14 @@ impl ApplyContext<'_> {
                 if self.is_from_document(&scope, &id)? {
                     return Ok(Some(SuccessionNote::KeyPolicyKept(scope)));
                 }
-                if may_forbid(&policy.text) {
-                    return Ok(Some(SuccessionNote::ForbidKept(format!("{id} on {scope}"))));
+                let forbids = parse_forbids(&policy.text);
+                if !forbids.text.is_empty() {
+                    let note = SuccessionNote::ForbidKept(format!("{id} on {scope}"));
+                    if forbids.text != policy.text {
+                        let put = forbids.into_change(scope, id, policy.description);
+                        self.change_policies(&put.into())?;
+                    }
+                    return Ok(Some(note));
                 }
                 let revocation = RepeatedRevocation::Policy {
                     scope: scope.clone(),

@@ -38,11 +38,26 @@ pub struct ForbidPolicy {
     pub key: Option<KeyId>,
     pub id: Name,
     pub text: String,
-    /// The `forbid` statements of `text`. The reader of the list must fill this in, because this
-    /// crate cannot parse Cedar. A `permit` is never restored, since it may have been revoked.
-    pub forbids: String,
+}
+
+/// The `forbid` statements of a policy. A restore brings back no `permit` beside them, since that may
+/// have been revoked.
+#[derive(Clone, Debug)]
+pub struct Forbids {
+    /// Empty if there are none.
+    pub text: String,
     /// See [`PutPolicy::singles_out`].
     pub singles_out: bool,
+}
+
+/// Finds the `forbid` statements in a policy's text. This crate cannot parse Cedar.
+pub type ParseForbids = fn(&str) -> Forbids;
+
+impl Forbids {
+    pub(super) fn into_change(self, scope: Scope, id: Name, description: String) -> PutPolicy {
+        let Self { text, singles_out } = self;
+        PutPolicy { scope, id, text, description, only_forbids: true, singles_out, expected: None }
+    }
 }
 
 impl ListedRestrictions {
@@ -71,8 +86,7 @@ impl ListedRestrictions {
             Scope::Cluster | Scope::Namespace(_) => None,
         };
         let namespace = scope.namespace().cloned();
-        let forbids = String::new();
-        self.policies.push(ForbidPolicy { namespace, key, id, text, forbids, singles_out: false });
+        self.policies.push(ForbidPolicy { namespace, key, id, text });
         Ok(())
     }
 }
@@ -90,13 +104,14 @@ impl ApplyContext<'_> {
     pub(crate) fn repeat_restrictions(
         &mut self,
         listed: &ListedRestrictions,
+        parse_forbids: ParseForbids,
     ) -> Result<Vec<SuccessionNote>, ApplyError> {
         let mut notes = Vec::new();
         for restrictions in &listed.keys {
             notes.extend(self.restrict_key(restrictions)?);
         }
-        for policy in listed.policies.iter().filter(|policy| !policy.forbids.is_empty()) {
-            notes.extend(self.restore_forbid(policy)?);
+        for policy in &listed.policies {
+            notes.extend(self.restore_forbid(policy, parse_forbids)?);
         }
         Ok(notes)
     }
@@ -130,36 +145,36 @@ impl ApplyContext<'_> {
     fn restore_forbid(
         &mut self,
         listed: &ForbidPolicy,
+        parse_forbids: ParseForbids,
     ) -> Result<Option<SuccessionNote>, ApplyError> {
         let Some(scope) = self.restored_scope(listed)? else { return Ok(None) };
         let stored = view::policies(&self.draft, &scope, None, usize::MAX)?;
-        if stored.iter().any(|(_, own)| own.text == listed.text || own.text == listed.forbids) {
+        let forbids = parse_forbids(&listed.text);
+        let is_same = |own: &Policy| {
+            own.text == forbids.text
+                || (may_forbid(&own.text) && parse_forbids(&own.text).text == forbids.text)
+        };
+        if forbids.text.is_empty() || stored.iter().any(|(_, own)| is_same(own)) {
             return Ok(None);
         }
         let listed_id = listed.id.clone();
         let is_taken = PolicyDocument::is_policy_id(&listed_id)
             || stored.iter().any(|(id, _)| *id == listed_id);
-        let id = if is_taken { substitute_id(&listed.forbids) } else { listed_id.clone() };
-        let put = PutPolicy {
-            scope: scope.clone(),
-            id: id.clone(),
-            text: listed.forbids.clone(),
-            description: format!("restored from {listed_id} in a tombstone list"),
-            only_forbids: true,
-            singles_out: listed.singles_out,
-            expected: None,
-        };
-        Ok(Some(match self.change_policies(&put.into()) {
-            Ok(_) => SuccessionNote::ForbidRestored { scope, id, listed_id },
-            // A quota must neither fail the restore nor give access back.
-            Err(ApplyError::Rejected(reject)) => {
-                let Some(name) = scope.namespace().cloned() else { return Err(reject.into()) };
+        let id = if is_taken { substitute_id(&forbids.text) } else { listed_id.clone() };
+        let description = format!("restored from {listed_id} in a tombstone list");
+        let put = forbids.into_change(scope.clone(), id.clone(), description);
+        // A quota must neither fail the restore nor give access back.
+        match (self.change_policies(&put.clone().into()), scope.namespace().cloned()) {
+            (Ok(_), _) => {}
+            (Err(ApplyError::Rejected(_)), None) => self.add_policy_beyond_quota(&put)?,
+            (Err(ApplyError::Rejected(_)), Some(name)) => {
                 let freeze = FreezeNamespace { name, is_frozen: true, expected: None };
                 self.change_namespaces(&freeze.into())?;
-                SuccessionNote::ForbidOverQuota { scope, listed_id }
+                return Ok(Some(SuccessionNote::ForbidOverQuota { scope, listed_id }));
             }
-            Err(error) => return Err(error),
-        }))
+            (Err(error), _) => return Err(error),
+        }
+        Ok(Some(SuccessionNote::ForbidRestored { scope, id, listed_id }))
     }
 
     /// Returns where a listed policy belongs, unless the backup lacks its namespace or key.

@@ -105,6 +105,12 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
+    /// Adds a policy of the cluster, which has no counter of policies, even if there are too many.
+    pub(crate) fn add_policy_beyond_quota(&mut self, put: &PutPolicy) -> Result<(), ApplyError> {
+        self.add_policy(put, false)?;
+        self.bump_rules(&put.scope)
+    }
+
     pub(super) fn add_policy(&mut self, put: &PutPolicy, is_new: bool) -> Result<(), ApplyError> {
         let PutPolicy { scope, id, text, description, .. } = put.clone();
         if is_new {

@@ -179,10 +179,12 @@ impl ApplyContext<'_> {
             self.repeat_listed_revocations(access)?;
         }
         if is_access_newer {
-            notes.extend(self.revoke_unlisted(access, succeeded)?);
+            notes.extend(self.revoke_unlisted(access, succeeded, plan.parse_forbids)?);
         }
         match &access.restrictions {
-            Some(restrictions) => notes.extend(self.repeat_restrictions(restrictions)?),
+            Some(restrictions) => {
+                notes.extend(self.repeat_restrictions(restrictions, plan.parse_forbids)?);
+            }
             None => notes.extend(is_access_newer.then_some(SuccessionNote::RestrictionsNotCovered)),
         }
         if let Some(rules) = access.rules.as_ref().filter(|_| is_access_newer) {

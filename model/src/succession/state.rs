@@ -73,6 +73,7 @@ pub struct SuccessionPlan {
     /// operators' advance approval of nodes that use it. All other join tokens are deleted.
     pub kept_join_token: Option<TokenId>,
     pub tombstones: Option<Tombstones>,
+    pub parse_forbids: crate::ParseForbids,
     /// The index of the oldest audit leaf that is available to the new cluster.
     pub audit_from: u64,
     /// Further details for the new cluster's first audit record, such as who signed.

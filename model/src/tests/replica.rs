@@ -473,6 +473,10 @@ pub(super) fn plan(replica: &Replica) -> SuccessionPlan {
         credentials: CredentialHandling::Kept,
         kept_join_token: None,
         tombstones: None,
+        parse_forbids: |text| {
+            let forbids: Vec<_> = text.lines().filter(|line| line.starts_with("forbid")).collect();
+            crate::Forbids { text: forbids.join("\n"), singles_out: false }
+        },
         audit_from: 0,
         audit_details: Vec::new(),
     }

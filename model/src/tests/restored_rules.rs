@@ -235,6 +235,33 @@ fn a_narrowed_profile_loses_its_requesters() {
 }
 
 #[test]
+fn a_revoked_permit_does_not_return_with_the_forbid_beside_it() {
+    let policy = |id: &str, text: &str| PutPolicy {
+        scope: Scope::Cluster,
+        id: name(id),
+        text: text.into(),
+        description: String::new(),
+        only_forbids: false,
+        singles_out: false,
+        expected: None,
+    };
+    let mut backup = with_rules();
+    backup.expect_ok(policy("mixed", "permit(a);\nforbid(b);"));
+    let count = |replica: &Replica| {
+        view::policies(&replica.records, &Scope::Cluster, None, 99).unwrap().len()
+    };
+    for number in count(&backup)..64 {
+        backup.expect_ok(policy(&format!("p{number}"), "permit(d);"));
+    }
+    let mut live = backup.clone();
+    live.expect_ok(policy("mixed", "forbid(c);"));
+    let (actual, _) = restore(&backup, Some(live.tombstone_list()), dropped());
+    let kept = view::policy(&actual.records, &Scope::Cluster, &name("mixed")).unwrap().unwrap();
+    assert_eq!(kept.text, "forbid(b);");
+    assert_eq!(count(&actual), 65, "the new `forbid` is added although the quota is full");
+}
+
+#[test]
 fn restrictions_are_never_removed_and_missing_ones_are_reported() {
     let backup = with_rules();
     let mut live = backup.clone();

@@ -259,6 +259,7 @@ pub(crate) fn plan_successor<R: Records>(
         cluster: new_cluster_id(&environment).map_err(text)?,
         // The only member would switch to this format as soon as it starts.
         format: format_max,
+        parse_forbids: super::tombstones::parse_forbids,
         member: options.member,
         reason: options.reason,
         term: predecessor.term,

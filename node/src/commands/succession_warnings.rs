@@ -160,8 +160,8 @@ fn describe(note: &SuccessionNote, plan: &SuccessionPlan) -> String {
             format!("the tombstone list lacks some access that the backup has, so the restore {action}")
         }
         SuccessionNote::ForbidKept(policy) => format!(
-            "the policy {policy} was deleted or changed after the backup, but is kept because its text \
-             contains `forbid`: review it"
+            "the policy {policy} was deleted or changed after the backup, so the restore kept only \
+             its `forbid` statements: delete them if they no longer apply"
         ),
         SuccessionNote::KeyPolicyKept(key) => format!(
             "the AWS policy of {key} was deleted or changed after the backup, and the old one is in force \

@@ -171,7 +171,6 @@ fn parse_restrictions(listed: &wire::ListedRestrictions) -> Option<model::Listed
 
 fn parse_policy(listed: &wire::ForbidPolicy) -> Option<model::ForbidPolicy> {
     let id = Name::new(&listed.id).ok()?;
-    let parsed = policy::Policy::parse(Scope::Cluster, id.clone(), &listed.text);
     Some(model::ForbidPolicy {
         namespace: listed.namespace.as_ref().map(Namespace::new).transpose().ok()?,
         key: match &listed.key_id {
@@ -180,7 +179,14 @@ fn parse_policy(listed: &wire::ForbidPolicy) -> Option<model::ForbidPolicy> {
         },
         id,
         text: listed.text.clone(),
-        forbids: parsed.forbids_text(),
-        singles_out: parsed.statements().iter().any(policy::Statement::is_targeted_forbid),
     })
+}
+
+pub(super) fn parse_forbids(text: &str) -> model::Forbids {
+    let id = Name::new("restored").expect("the id is plain");
+    let parsed = policy::Policy::parse(Scope::Cluster, id, text);
+    model::Forbids {
+        text: parsed.forbids_text(),
+        singles_out: parsed.statements().iter().any(policy::Statement::is_targeted_forbid),
+    }
 }

@@ -117,7 +117,7 @@ pub struct KeyRestrictions {
     pub deletion_protection: bool,
 }
 
-/// A policy that may have `forbid` statements. A restore adds only those.
+/// The `forbid` statements of a policy.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ForbidPolicy {

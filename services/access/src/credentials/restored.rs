@@ -108,7 +108,9 @@ fn render_restrictions(listed: model::ListedRestrictions) -> values::access::Lis
         namespace: policy.namespace.map(String::from),
         key_id: policy.key.map(|id| id.to_string()),
         id: policy.id.to_string(),
-        text: policy.text,
+        // The operators who read the list may not read policies, so it has only what a restore uses.
+        text: policy::Policy::parse(model_types::Scope::Cluster, policy.id, &policy.text)
+            .forbids_text(),
     };
     values::access::ListedRestrictions {
         keys: listed.keys.into_iter().map(key).collect(),
