@@ -16,6 +16,8 @@ use trust::SafeguardOverride;
 use crate::retention::PROTECTED_AGE;
 use crate::service::AuditService;
 
+/// Shorter than a client waits for one node.
+const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(4);
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to delete the audit leaves below the index `before`.
@@ -79,7 +81,8 @@ impl AuditService {
 
     /// Waits briefly until the audit archive has the records below `before`, if there is one that works.
     async fn await_archive(&self, before: u64, deadline: Instant) -> Result<(), Error> {
-        let end = Instant::now() + deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        let end = Instant::now()
+            + ARCHIVE_WAIT_MAX.min(deadline.saturating_duration_since(Instant::now()) * 3 / 4);
         while self.replica.archive_progress().prunable(before) < before {
             if Instant::now() >= end {
                 return Err(Error::WrongState(

@@ -38,8 +38,8 @@ const ROUND_DURATION: Duration = Duration::from_secs(20);
 const FLUSH_DURATION: Duration = Duration::from_secs(1);
 /// How often the archive is listed while pruning waits for it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// Pruning stops waiting for a destination that has failed for this long.
-const FAILURE_DURATION_MAX: Duration = Duration::from_secs(30);
+/// Pruning stops waiting for a failing destination after this long. A failed round is repeated sooner.
+const FAILURE_DURATION_MAX: Duration = Duration::from_secs(40);
 const SERIES_DURATION: Duration = Duration::from_hours(7 * 24);
 /// Disk space that audit archives must leave free, on top of room for two backups, because key
 /// backups take priority. Capped at a quarter of the disk.
@@ -106,12 +106,21 @@ impl AuditArchiver {
     async fn report_progress(&self) {
         let progress = self.service.handles.replica.archive_progress();
         let mut worked_at = Instant::now();
+        let mut could_list = true;
         loop {
-            let mut is_working = !self.has_failed.load(Ordering::Relaxed);
+            // A failure counts only while pruning waits, because it may have ended since the last round.
+            let mut is_working = true;
             let mut delay = POLL_INTERVAL;
             if progress.is_awaited() {
-                let archived = self.first_unarchived().await;
-                is_working &= archived.inspect(|first| progress.set_archived(*first)).is_some();
+                let first = self.first_unarchived().await;
+                let has_returned = first.is_some() && !could_list;
+                could_list = first.is_some();
+                is_working =
+                    has_returned || (could_list && !self.has_failed.load(Ordering::Relaxed));
+                if let Some(first) = first {
+                    progress.set_archived(first);
+                    lock(&self.pace).report_missing(first);
+                }
                 delay = CHECK_INTERVAL;
             }
             if is_working {

@@ -105,6 +105,11 @@ impl Pace {
         }
     }
 
+    /// Reports the first record that a listing lacks. If it was archived, a file has disappeared.
+    pub(super) fn report_missing(&mut self, first: u64) {
+        self.is_check_due |= first < self.archived;
+    }
+
     /// Returns the number of records that the archive is known to have.
     pub(super) fn archived(&self) -> u64 {
         self.archived
