@@ -294,7 +294,10 @@ async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Resu
         forbidden.index
     ));
     if let Some(access) = &list.access {
-        notice(format!("the list also has the revocations of credentials up to {}", access.at));
+        notice(format!(
+            "the list also has the revocations and restrictions of access up to {}",
+            access.at
+        ));
     }
     if let Ok(operators) = client.operators().await {
         let signed =

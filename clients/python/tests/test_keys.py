@@ -227,6 +227,7 @@ def test_an_import_finishes_under_an_approval_rule(cluster: Any) -> None:
         with pytest.raises(problems.ApprovalRequired) as held:
             ann.keys.import_material("k", material)
     assert set(held.value.secrets or {}) == {"sealed"}
-    [request] = ann.api.list_approvals(state="pending")["approvals"]
+    [request] = ann.api.list_approvals(state="pending")
+    assert held.value.approval_id == request["id"]
     bob.api.approve(request["id"], {"hash": request["hash"]})
     assert ann.keys.import_material("k", material).state == "enabled"

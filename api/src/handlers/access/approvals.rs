@@ -125,7 +125,8 @@ pub(crate) async fn stored_request(
             body.as_mut().and_then(|it| it.pointer_mut(pointer)).zip(given.pointer(pointer));
         let missing = || {
             ApiError::invalid(format!(
-                "secret fields are not stored, so the body must have them again: {}",
+                "secret fields are not stored, so the body, or the file of `--secrets`, must have \
+                 them again, nested as in the original request: {}",
                 secret_fields.join(", ")
             ))
         };

@@ -179,6 +179,12 @@ fn plan_object<'a>(
             Step::new(id, StepAction::Create, changes.collect(), Some(declaration))
         }
     };
+    if stored.is_some_and(|stored| has_hidden_url(&stored.fields)) {
+        plan.notes.push(format!(
+            "the path and query of the URL of {} were not compared: that needs the role operator",
+            step.id
+        ));
+    }
     let is_changed = stored.is_none() || !step.changes.is_empty();
     if is_changed || (input.resend_secrets && !declaration.secrets.is_empty()) {
         for (path, secret) in &declaration.secrets {
@@ -195,6 +201,12 @@ fn plan_object<'a>(
         ));
     }
     Ok(())
+}
+
+/// Whether the cluster gave neither a sink's whole URL nor its digest.
+fn has_hidden_url(stored: &Fields) -> bool {
+    let url = stored.get("options.url").and_then(Value::as_str);
+    url.is_some_and(wire::is_redacted_url) && !stored.contains_key("url_sha256")
 }
 
 fn update(

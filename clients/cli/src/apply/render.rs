@@ -108,7 +108,11 @@ impl FieldView {
             ("options.client_secret", Some(_)) => "(secret)".into(),
             _ => value.clone(),
         };
-        let new = if path == "activate_at" && new.is_null() { "now".into() } else { shown(new) };
+        let new = match path.as_str() {
+            "activate_at" if new.is_null() => "now".into(),
+            "options.url" if shown(new) == shown(old) => "(another path or query)".into(),
+            _ => shown(new),
+        };
         Self { field: path.clone(), old: shown(old), new }
     }
 

@@ -53,6 +53,9 @@ pub struct SinkArgs {
     /// For webhook and otlp sinks: the URL to POST records to
     #[arg(long)]
     url: Option<String>,
+    /// A file with that URL, to keep a credential in it off the command line
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "url")]
+    url_file: Option<PathBuf>,
     /// For webhook sinks: a file with the key that signs each request
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
@@ -164,7 +167,7 @@ impl SinkArgs {
             outcome: only(self.outcome),
         };
         let options = SinkOptionsPatch {
-            url: self.url.into(),
+            url: url(self.url, self.url_file.as_deref())?.into(),
             address: self.address.into(),
             tls: self.tls.into(),
             ca: self.receiver_ca.as_deref().map(certificates).transpose()?.into(),
@@ -199,6 +202,12 @@ async fn resolve_principals(client: &Client, list: &str) -> Result<String, CliEr
         resolved.push(principal);
     }
     Ok(resolved.join(","))
+}
+
+/// Returns the URL of `--url` or `--url-file`.
+pub(super) fn url(given: Option<String>, file: Option<&Path>) -> Result<Option<String>, CliError> {
+    let text = file.map(files::read_text).transpose().map_err(CliError::unreadable)?;
+    Ok(given.or(text.map(|text| text.trim().to_owned())))
 }
 
 fn secret(file: &Path) -> Result<SecretText, CliError> {

@@ -16,8 +16,11 @@ pub enum Command {
     /// and public key, which `audit status` prints
     Add {
         /// The base URL of the witness, without `/add-checkpoint`
-        #[arg(long)]
-        url: String,
+        #[arg(long, required_unless_present = "url_file")]
+        url: Option<String>,
+        /// A file with that URL, to keep a credential in it off the command line
+        #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "url")]
+        url_file: Option<std::path::PathBuf>,
         /// The verifier key of the witness: `name+id+key`
         #[arg(long)]
         vkey: String,
@@ -47,7 +50,8 @@ impl Command {
         };
         let witnesses = match self {
             Self::List => return global.show(&listed, table),
-            Self::Add { url, vkey, name } => {
+            Self::Add { url, url_file, vkey, name } => {
+                let url = super::sinks::url(url, url_file.as_deref())?.unwrap_or_default();
                 [without(&|it| it.vkey == vkey.trim()), vec![WitnessConfig { name, url, vkey }]]
                     .concat()
             }

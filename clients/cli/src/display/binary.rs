@@ -51,6 +51,11 @@ impl OutputOptions {
 }
 
 impl BinaryOutput {
+    /// Whether `--out` was given.
+    pub(crate) fn is_raw(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Writes `bytes` if `--out` was given. Otherwise prints the response, using `page` for the
     /// table format.
     pub(crate) fn deliver(

@@ -158,8 +158,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("verify", &["strongroom verify --key releases app.tar --signature-file app.tar.sig"]),
     ("mac", &["strongroom mac --key webhooks body.json --out body.mac"]),
     ("verify-mac", &["strongroom verify-mac --key webhooks body.json --mac-file body.mac"]),
-    ("agree", &["strongroom agree --key exchange peer.pem"]),
-    ("derive", &["strongroom derive --key tenants --context tenant-17"]),
+    ("agree", &["strongroom agree --key exchange --version primary peer.pem"]),
+    ("derive", &["strongroom derive --key tenants --version primary --context tenant-17"]),
     ("wrap", &["strongroom wrap --key transport secret.key --out secret.wrapped"]),
     ("unwrap", &["strongroom unwrap --key transport secret.wrapped --out secret.key"]),
     (
@@ -264,7 +264,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "raw-decrypt",
         &[
-            "strongroom raw-decrypt --key legacy --mode cbc --iv 3q2+7wABAgMEBQYHCAkKCw== record.enc",
+            "strongroom raw-decrypt --key legacy --version 1 --mode cbc --iv 3q2+7wABAgMEBQYHCAkKCw== record.enc",
         ],
     ),
     ("principal revoke", &["strongroom principal revoke user:corp/ann"]),

@@ -138,7 +138,13 @@ impl InputEncoding {
 
 fn is_text(bytes: &[u8]) -> bool {
     let is_printable = |letter: char| !letter.is_control() || letter.is_ascii_whitespace();
-    files::decode_text(bytes).is_ok_and(|text| text.chars().all(is_printable))
+    match files::decode_text(bytes) {
+        Ok(text) => text.chars().all(is_printable),
+        // A line in a single-byte encoding. Fewer than one in a million random 32-byte keys match.
+        Err(_) => {
+            bytes.ends_with(b"\n") && bytes.iter().map(|byte| char::from(*byte)).all(is_printable)
+        }
+    }
 }
 
 /// Converts text to UTF-8 without a byte-order mark. Binary input is returned unchanged.
@@ -274,6 +280,7 @@ mod tests {
             assert_eq!(*text.unwrap(), "pé".as_bytes());
         }
         check(RAW, b"00112233445566778899aabbccddeeff").unwrap_err();
+        check(RAW, b"p\xe4ssw\xf6rd\n").unwrap_err();
         check(RAW, &[1, 2]).unwrap();
     }
 

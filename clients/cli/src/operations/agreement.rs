@@ -8,7 +8,7 @@ use wire::{Algorithm, DataKeyPairRequest, SharedSecret};
 
 use crate::choice::one_of;
 use crate::display::binary::{BinaryOutput, OutputOptions, with_key_version};
-use crate::display::output::{facts, warn_if_compromised};
+use crate::display::output::{facts, notice, warn_if_compromised};
 use crate::display::target::STDIO_PATH;
 use crate::{CliError, GlobalOptions, input::user_file};
 
@@ -129,6 +129,7 @@ pub(crate) async fn derive(derive: Derive, global: &GlobalOptions) -> Result<(),
     let body =
         wire::Derive { context: context.into_bytes().into(), bits, version, recipient: None };
     let response = client.derive(&key, &body).await?.value;
+    report_version(&output, response.version);
     let rest = with_key_version([], &response.key, response.version);
     output.deliver_secret(global, ("derived key", response.derived.as_ref()), &response, rest)
 }
@@ -161,6 +162,7 @@ fn deliver(
     response: &SharedSecret,
 ) -> Result<(), CliError> {
     warn_if_compromised(response.compromised, &response.key);
+    report_version(&output, response.version);
     let rest = with_key_version([], &response.key, response.version);
     output.deliver_secret(
         global,
@@ -168,4 +170,11 @@ fn deliver(
         response,
         rest,
     )
+}
+
+/// With `--out`, nothing else shows the version.
+fn report_version(output: &BinaryOutput, version: u32) {
+    if output.is_raw() {
+        notice(format!("to get the same secret again, you need --version {version}"));
+    }
 }

@@ -195,6 +195,11 @@ class ApprovalRequired(Problem):
     secrets: Mapping[str, str] | None = None
     """From `import_material`: the body with which another process can execute the approved request."""
 
+    def __init__(self, document: Mapping[str, Any]) -> None:
+        super().__init__(document)
+        self.approval_id: str | None = (document.get("approval") or {}).get("id")
+        """The request that waits, for `api.execute_approval`."""
+
 
 class SelfApproval(Problem):
     """409: you made this request, so another person must approve it."""

@@ -75,7 +75,7 @@ impl AuthorizationContext<'_> {
             let request = &approval.request;
             let id = approval.request.id;
             if (&request.requester, request.fingerprint) != (requester, fingerprint) {
-                return Err(Error::Invalid("this is not the request that was approved: send the same secret fields as before, and link the same private key".into()));
+                return Err(Error::Invalid("this is not the request that was approved: send the same secret fields as before, or the same private key for a link".into()));
             }
             // This is another attempt of the execution itself, whose first response was lost.
             if approval.closed.as_ref().is_some_and(|it| {

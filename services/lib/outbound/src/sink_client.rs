@@ -125,7 +125,7 @@ fn error_message(body: &[u8], url: &Url, secrets: &SinkSecrets) -> String {
         });
     }
     for part in url.secret_parts() {
-        text = text.replace(part, "[redacted]");
+        text = text.replace(&part, "***");
     }
     let words: Vec<_> =
         text.split(|it: char| !it.is_ascii_graphic()).filter(|it| !it.is_empty()).collect();
@@ -134,4 +134,14 @@ fn error_message(body: &[u8], url: &Url, secrets: &SinkSecrets) -> String {
     } else {
         format!("{:.MESSAGE_MAX$}", words.join(" "))
     }
+}
+
+#[test]
+fn an_echoed_url_is_redacted_in_any_encoding() {
+    let hosts = crate::AllowedHosts::default();
+    let url =
+        Url::parse("https://127.0.0.1/bot1:Alpha/T01?sig=Beta%2Fgamma%3D", None, &hosts).unwrap();
+    let echo = b"no /bot1%3AAlpha/T01?sig=Beta/gamma= or Beta%2Fgamma%3D";
+    let message = error_message(echo, &url, &SinkSecrets::default());
+    assert_eq!(message, "no /***%3A***/***?***=***/***= or ***%2F***%3D");
 }

@@ -64,10 +64,15 @@ impl Url {
         Self { remote: self.remote.with_client_certificate(certificate), ..self }
     }
 
-    /// The path segments and query values that are long enough to be a credential.
-    pub(crate) fn secret_parts(&self) -> impl Iterator<Item = &str> {
-        let parts = self.path.split('/').chain(self.query.split(['?', '&', '=']));
-        parts.filter(|part| part.len() >= 6)
+    /// The words of the path and query, longest first. A receiver that echoes a credential may have
+    /// encoded the punctuation in another way, but not the letters and digits.
+    pub(crate) fn secret_parts(&self) -> Vec<String> {
+        let target = format!("{}{}", self.path, self.query);
+        let decoded = percent_encoding::percent_decode_str(&target).decode_utf8_lossy();
+        let words = decoded.split(|letter: char| !letter.is_ascii_alphanumeric());
+        let mut words: Vec<_> = words.filter(|word| word.len() >= 3).map(str::to_owned).collect();
+        words.sort_by_key(|word| std::cmp::Reverse(word.len()));
+        words
     }
 
     /// The lowercase host, without a port or IPv6 brackets.

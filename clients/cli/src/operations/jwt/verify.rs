@@ -91,7 +91,7 @@ impl Verify {
         } else if self.issuer.as_ref().is_some_and(|issuer| !has("iss", issuer)) {
             Err("it has another issuer")
         } else if self.audience.as_ref().is_some_and(|audience| !has("aud", audience)) {
-            Err("it is for another audience")
+            Err("its `aud` does not name this audience")
         } else if self.audience.is_none() && claims.contains_key("aud") {
             // RFC 7519, section 4.1.3.
             Err("it has `aud`, so you must name your own audience with --audience")

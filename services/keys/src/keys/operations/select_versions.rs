@@ -175,7 +175,7 @@ impl<'a> VersionFinder<'a> {
         }
         let message = format!(
             "`version` is required, because the key {} has had several versions and each gives \
-             another result: name the version of your data, or `primary` for new data",
+             another result: name the version that made your data, or `primary` if you have no data yet",
             key.name
         );
         Err(Error::invalid_field("version", message))
