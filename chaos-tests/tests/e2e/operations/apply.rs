@@ -59,10 +59,8 @@ async fn the_manuals_example_is_applied_once() {
 
 fn write_every_kind(fixture: &ShellFixture) {
     fixture.write("config/all.toml", EVERY_KIND);
-    fixture.write(
-        "config/audit.toml",
-        blocks(PAGE, "toml")[1].replace("https://siem.example", "http://127.0.0.1:1"),
-    );
+    fixture.write("config/audit.toml", blocks(PAGE, "toml").remove(1));
+    fixture.write("config/secrets/siem.url", "http://127.0.0.1:1/strongroom\n");
     fixture.write("config/secrets/siem", "hunter2\r\n");
     fixture.write(
         "config/jwks.json",
@@ -118,6 +116,7 @@ async fn an_export_gives_an_empty_cluster_the_same_configuration() {
     let copy = format!("cp -r {} config; strongroom apply -f config --yes", export.display());
     assert!(second.admin(&copy, 1).await.contains("nothing was changed"));
     second.write("config/secrets/siem.secret", "hunter2");
+    second.write("config/secrets/siem.url", "http://127.0.0.1:1/strongroom");
     second
         .admin("strongroom apply -f config --yes; strongroom export-config --out export", 0)
         .await;

@@ -224,7 +224,6 @@ async fn an_upgrade_encrypts_stored_urls_and_redacts_stored_requests() {
         json!({"id": id, "kind": "webhook", "options": {"url": url, "secret": crate::e2e::audit::receivers::SECRET}})
     };
     root.send("POST /v1/audit/sinks", sink("webhook", "")).await.ok();
-    root.send("POST /v1/audit/sinks", sink("other", &format!("?{SECRET}"))).await.ok();
     let rule = json!({"operations": ["put_audit_sink"], "approvals": 1});
     root.send("PUT /v1/cluster/approval-rules/sinks", rule).await.ok();
     let pending =
@@ -237,7 +236,7 @@ async fn an_upgrade_encrypts_stored_urls_and_redacts_stored_requests() {
     assert!(!root.call(&show).await.ok().to_string().contains(SECRET));
     // A backup is the only view of the whole state.
     let recipient = new_recipient(&cluster);
-    eventually("the state has no plaintext URL", async || {
+    eventually("the sink is encrypted, and the request is redacted", async || {
         run_cli(&cluster, &format!("backup --recipient {recipient} --out backup --force"), 0);
         let identities = fs::read_to_string(cluster.folder().join("identity")).unwrap();
         let backup = fs::File::open(cluster.folder().join("backup")).unwrap();
@@ -245,7 +244,7 @@ async fn an_upgrade_encrypts_stored_urls_and_redacts_stored_requests() {
         let identities = Identities::parse(&identities).unwrap();
         DecryptingReader::start(&identities, backup).unwrap().read_to_end(&mut state).unwrap();
         let state = String::from_utf8_lossy(&state);
-        state.contains("/...") && !state.contains(SECRET)
+        state.contains(&format!("{http}/... ")) && !state.contains(SECRET)
     })
     .await;
     cluster.restart_together(&binary()).await;

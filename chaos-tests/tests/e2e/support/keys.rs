@@ -125,13 +125,18 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, C
             let peer =
                 crypto::key::Key::generate(key["algorithm"].as_str().unwrap().parse().unwrap());
             let public_key = peer.unwrap().public().unwrap().pem();
-            let response = send_operation("agree", &json!({"public_key": public_key})).await?;
+            let response =
+                send_operation("agree", &json!({"public_key": public_key, "version": "primary"}))
+                    .await?;
             let body = json!({"public_key": public_key, "version": response["version"]});
             ("agree", body, ("shared_secret", response["shared_secret"].clone()))
         }
         Purpose::Derive => {
-            let response =
-                send_operation("derive", &json!({"context": HELLO, "bits": 256})).await?;
+            let response = send_operation(
+                "derive",
+                &json!({"context": HELLO, "bits": 256, "version": "primary"}),
+            )
+            .await?;
             let body = json!({"context": HELLO, "bits": 256, "version": response["version"]});
             ("derive", body, ("derived", response["derived"].clone()))
         }

@@ -123,12 +123,20 @@ impl History {
     }
 
     /// Makes each result of the step wrong in turn on these tokens, and returns their number.
-    async fn sweep(&mut self, step: Step, tokens: &[&str]) -> usize {
-        let folder = self.test.cluster.dir.path();
-        let controls: Vec<_> =
-            tokens.iter().map(|name| wrong_results(&token_path(folder, name))).collect();
-        for correct in 0.. {
-            println!("{step:?}: result {correct} of {tokens:?} is wrong");
+    async fn sweep(&mut self, step: Step, tokens: Tokens) -> usize {
+        let mut correct = 0;
+        loop {
+            let nodes = self.test.cluster.leader_first();
+            let names = nodes.map(|node| format!("n{node}"));
+            let names = match tokens {
+                Tokens::Leader => names[..1].to_vec(),
+                Tokens::Followers => names[1..].to_vec(),
+                Tokens::Named(name) => vec![name.to_owned()],
+            };
+            println!("{step:?}: result {correct} of {names:?} is wrong");
+            let folder = self.test.cluster.dir.path();
+            let controls: Vec<_> =
+                names.iter().map(|name| wrong_results(&token_path(folder, name))).collect();
             for control in &controls {
                 control.set(Corruption::OnceAfter(correct));
             }
@@ -137,11 +145,14 @@ impl History {
                 controls.iter().filter_map(WrongResults::clear).count() == controls.len();
             self.verify().await;
             self.clean_up(step).await;
-            if is_finished {
-                return correct;
+            // After an election, these tokens had another part in the step, so it is repeated.
+            if self.test.cluster.leader_first()[0] == nodes[0] {
+                if is_finished {
+                    return correct;
+                }
+                correct += 1;
             }
         }
-        unreachable!("a step has a finite number of results")
     }
 
     async fn perform(&mut self, step: Step) {
@@ -272,7 +283,7 @@ async fn import(cluster: &TestCluster, name: &str) -> (KeyId, Version) {
 }
 
 /// The tokens that return a wrong result.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Tokens {
     Leader,
     /// Either follower may be the one that checks a rewrap.
@@ -283,15 +294,8 @@ enum Tokens {
 /// Sweeps each step of one history. The number is the least count of results that the step has.
 async fn sweep_history(steps: &[(Step, Tokens, usize)]) {
     let mut history = History::start().await;
-    let names = history.test.cluster.leader_first().map(|node| format!("n{node}"));
-    let names = names.each_ref().map(String::as_str);
     for &(step, tokens, results_min) in steps {
-        let tokens = match tokens {
-            Tokens::Leader => names[..1].to_vec(),
-            Tokens::Followers => names[1..].to_vec(),
-            Tokens::Named(name) => vec![name],
-        };
-        let results = history.sweep(step, &tokens).await;
+        let results = history.sweep(step, tokens).await;
         println!("FIGURE wrong results of {tokens:?} in {step:?} = {results}");
         assert!(results >= results_min, "{step:?} on {tokens:?} has only {results} results");
     }
