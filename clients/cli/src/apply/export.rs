@@ -265,7 +265,8 @@ fn sink(entry: &mut ExportedEntry, id: &ObjectId) {
     let kind = fields::text(&entry.fields, "kind").to_owned();
     entry.fields.remove("url_sha256");
     let url = fields::text(&entry.fields, "options.url");
-    let has_secret_url = wire::is_redacted_url(url) || wire::redact_url(url) != url;
+    let has_secret_url =
+        wire::is_redacted_url(url) || (!url.is_empty() && wire::redact_url(url) != url);
     if has_secret_url {
         entry.fields.remove("options.url");
     }
