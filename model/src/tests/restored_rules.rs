@@ -275,9 +275,16 @@ fn restrictions_are_never_removed_and_missing_ones_are_reported() {
     let (actual, notes) = restore(&backup, Some(live.tombstone_list()), dropped());
     assert!(view::policy(&actual.records, &Scope::Cluster, &name("never")).unwrap().is_some());
     let kinds = ["policies", "recovery_kits", "settings"].map(String::from).into();
-    let expected =
-        [SuccessionNote::ForbidKept("never on cluster".into()), SuccessionNote::RulesDiffer(kinds)];
-    assert_eq!(notes[..2], expected);
+    let expected = [
+        SuccessionNote::ForbidKept("never on cluster".into()),
+        SuccessionNote::ForbidRestored {
+            scope: Scope::Cluster,
+            id: name("added"),
+            listed_id: name("added"),
+        },
+        SuccessionNote::RulesDiffer(kinds),
+    ];
+    assert_eq!(notes[..3], expected);
 }
 
 #[test]
