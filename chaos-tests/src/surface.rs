@@ -156,21 +156,10 @@ pub fn http(document: &Value) -> (SurfaceList, SurfaceList) {
         for name in names {
             let mut lines = BTreeSet::new();
             fields(&schemas[&name], schemas, false, &mut lines);
-            if prefix != RESPONSE_PREFIX {
-                lines.extend(lines.clone().iter().flat_map(|line| alternatives(line)));
-            }
             shapes.insert(format!("{prefix}{name}"), lines);
         }
     }
     (routes, shapes)
-}
-
-/// Splits `[name: a or b]` into a line for each type, because a request may begin to accept more types.
-fn alternatives(line: &str) -> Vec<String> {
-    let Some((name, types)) = line.strip_suffix(']').and_then(|line| line.split_once(": ")) else {
-        return Vec::new();
-    };
-    types.split(" or ").map(|kind| format!("{name}: {kind}]")).collect()
 }
 
 fn text(value: &Value) -> &str {

@@ -37,15 +37,16 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u
     text.as_deref().map(parse_version).transpose().map_err(D::Error::custom)
 }
 
+/// A `oneOf` would make the generated Go and Java clients need further libraries, and would change
+/// the type of the field in existing programs.
 #[cfg(feature = "openapi")]
-pub(crate) fn schema() -> utoipa::openapi::schema::OneOfBuilder {
-    use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Type};
-    OneOfBuilder::new()
-        .item(ObjectBuilder::new().schema_type(Type::Integer))
-        .item(ObjectBuilder::new().schema_type(Type::String).enum_values(Some([PRIMARY])))
-        .item(ObjectBuilder::new().schema_type(Type::Null))
+pub(crate) fn schema() -> utoipa::openapi::schema::ObjectBuilder {
+    use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, SchemaType, Type};
+    ObjectBuilder::new()
+        .schema_type(SchemaType::from_iter([Type::Integer, Type::Null]))
+        .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int32)))
         .description(Some(
-            "The key version to use: its number, or `primary`. It is required once the key has had \
-             several versions, except in the authenticated modes of `raw-decrypt`, which try each.",
+            "The key version to use. The string `primary` is accepted too. It is required once the key \
+             has had several versions, except in the authenticated modes of `raw-decrypt`, which try each.",
         ))
 }

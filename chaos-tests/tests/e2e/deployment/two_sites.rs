@@ -134,6 +134,21 @@ async fn restore(hosts: &Hosts, options: &str) {
     }
     manual.assert_finished();
     check_length("their restore takes", &script);
+    let as_admin = async |command: &str| {
+        let line = format!(
+            ". restored/env; strongroom {command} --token-file restored/secrets/admin.token"
+        );
+        run(hosts, &line).await
+    };
+    let left: Value =
+        serde_json::from_str(&as_admin("credential suspended -o json").await).expect("JSON");
+    let mut names = Vec::new();
+    for token in left["credentials"].as_array().expect("a list") {
+        names.push(token["name"].as_str().expect("a name"));
+        as_admin(&format!("token revoke {}", token["id"].as_str().expect("an id"))).await;
+    }
+    names.sort_unstable();
+    assert_eq!(names, ["admin", "operator"]);
     assert_eq!(run(hosts, "ssh east-1.example find /run -name backup.key").await, "");
 }
 
