@@ -61,7 +61,7 @@ impl Forbids {
 }
 
 impl ListedRestrictions {
-    /// Adds what the record of a key's name, or of a policy, restricts.
+    /// Adds the restrictions of the key or policy that this record belongs to.
     pub(super) fn add(
         &mut self,
         records: &dyn Records,
@@ -128,7 +128,7 @@ impl ApplyContext<'_> {
             key.lifecycle.rules.is_policy_only = true;
             settings.push("policy_only");
         }
-        // A protected key cannot wait for its destruction.
+        // Deletion protection is not allowed on a key that is destroyed or scheduled for destruction.
         if listed.deletion_protection && !key.deletion_protection && !key.is_deleted() {
             key.deletion_protection = true;
             settings.push("deletion_protection");

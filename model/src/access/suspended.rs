@@ -50,7 +50,7 @@ pub enum CredentialId {
 }
 
 /// Makes suspended credentials work again. From format 8, those with the role `admin` or `operator`
-/// must be listed.
+/// are resumed only if the request names their ids.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum ResumeCredentials {
     All,

@@ -17,7 +17,8 @@ use crate::view;
 /// What happened to a bootstrap secret whose grant has ended.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum SecretStatus {
-    /// The cluster ended the grant, as after the removal of a member. Operators may renew it.
+    /// The cluster stopped admitting nodes with this secret, for example because a member was
+    /// removed. Operators may allow the secret again.
     Paused,
     Revoked,
 }
@@ -27,7 +28,7 @@ pub fn revoked_bootstrap_keys(records: &dyn Records) -> Result<BTreeSet<[u8; 32]
     let stored = stored_secrets(records)?.into_iter();
     let mut keys: BTreeSet<_> =
         stored.filter(|(_, status)| *status == SecretStatus::Revoked).map(|(key, _)| key).collect();
-    // These also cover the evictions before format 8.
+    // A member that was evicted before format 8 left no such record, but its admission names the key.
     for exposure in view::exposures(records)? {
         let member = view::member(records, exposure.node)?;
         let signatures = member.iter().flat_map(|member| &member.signatures);
@@ -69,7 +70,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Revokes every bootstrap secret so far, and the grant that admitted the lost member.
+    /// Revokes the current and all earlier bootstrap secrets, because the lost host may have had
+    /// them. Also deletes the pre-approved join token with which that host joined.
     pub(crate) fn revoke_secrets_of_lost_host(&mut self) -> Result<(), ApplyError> {
         if !self.has_format_8()? {
             return Ok(());

@@ -32,7 +32,7 @@ pub struct Caller {
 /// groups of the issuer, except those that follow from a subject.
 #[derive(Clone, Debug)]
 pub struct UnknownGroups {
-    /// `<issuer>/`.
+    /// The issuer's name and a slash, with which the ids of all its groups begin.
     pub prefix: String,
     /// The Cedar ids of the groups that the issuer's patterns assign.
     pub by_subject: Vec<String>,

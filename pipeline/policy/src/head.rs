@@ -54,7 +54,7 @@ impl PrincipalMatcher {
         }
     }
 
-    /// Like [`Self::matches`], but an unknown group membership counts.
+    /// Like [`Self::matches`], but also true for a group if the caller's membership is unknown.
     pub(crate) fn may_match(&self, caller: &Caller) -> bool {
         let Self::Group(kind, id) = self else { return self.matches(caller) };
         kind.is_none_or(|kind| kind == caller.kind()) && caller.may_be_in(id)

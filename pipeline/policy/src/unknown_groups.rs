@@ -16,7 +16,7 @@ impl Statement {
     /// Returns the caller with the memberships that are worst for them under this statement, or
     /// `None` if the statement uses one group both for and against them.
     pub(crate) fn worst_case(&self, caller: &Caller) -> Option<Caller> {
-        // Each expression has the value that denies, if that is known.
+        // Each expression is paired with the result that would deny the request, if that is known.
         let denying = Some(self.effect() == Effect::Forbid);
         let mut open = Vec::from_iter(self.cedar.non_scope_constraints().map(|all| (all, denying)));
         let mut memberships = BTreeMap::new();

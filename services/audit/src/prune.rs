@@ -16,7 +16,7 @@ use trust::SafeguardOverride;
 use crate::retention::PROTECTED_AGE;
 use crate::service::AuditService;
 
-/// Shorter than a client waits for one node.
+/// Must be shorter than a client's timeout for one node, so that the client gets the error.
 const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(4);
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -142,7 +142,7 @@ impl AuditArchiver {
         Some(missing.iter().map(|file| file.first).fold(state.seen.size, u64::min))
     }
 
-    /// Returns the retained leaves below `end` that this node lacks, and all of them.
+    /// Returns the gaps in this node's audit log, and the range of retained records below `end`.
     async fn own_leaves(&self, end: u64) -> Result<(Vec<Range<u64>>, Range<u64>), Error> {
         let log = self.service.handles.replica.audit();
         let read_holes = move |_: &BackupSchedule| {

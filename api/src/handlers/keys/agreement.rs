@@ -53,7 +53,7 @@ pub(crate) async fn decapsulate(
     )
 }
 
-/// Converts the `version` of an operation that can succeed with a wrong one. `None` is the primary.
+/// Returns the requested version, or `None` for the primary one, and marks a request that names none.
 pub(super) fn chosen_version(call: &mut RestRequest, version: Option<u32>) -> Option<Version> {
     if version.is_none() {
         call.request.set_omits_version();

@@ -86,7 +86,7 @@ impl Footprint {
         footprint
     }
 
-    /// Keeps in the list what it could not revoke.
+    /// Revokes the tokens and machines that were found. Those that fail stay in `created`.
     pub(super) async fn revoke_all(&mut self, client: &Client) {
         // The caller may be among them, and must go last.
         let own = client.whoami().await.map_or_default(|caller| caller.principal);
