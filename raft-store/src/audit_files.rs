@@ -11,8 +11,7 @@ use crate::config::Config;
 use crate::leaves::{ExtraLeaves, LeafBatch, LeafError, LeafStore, stored_root};
 use crate::state::StateStore;
 
-/// A handle to a replica's audit log files. Its methods take the state machine's read lock. A
-/// `View` holds the same lock, so calling them while holding one can deadlock.
+/// A handle to a replica's audit log files.
 #[derive(Clone, Debug)]
 pub struct AuditFiles(pub(crate) Arc<StateStore>);
 

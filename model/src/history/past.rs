@@ -15,7 +15,7 @@ use crate::{
     Policy, Token, TokenDetails, at,
 };
 
-/// The most records that are read at once, because reading blocks the state machine.
+/// The most records that are read at once, because an open view holds memory.
 const PAGE_SIZE: usize = 1_000;
 
 /// A point in the history. The Raft index orders the changes within one millisecond.

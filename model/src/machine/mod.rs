@@ -36,5 +36,6 @@ pub use receipt::{Receipt, ReceiptOf};
 pub use records::{Changes, Record, Records, StateReadError};
 pub use reject::{EntityKind, Reject, RejectDetail};
 pub(crate) use reject::{GROUP_BINDINGS_QUOTA, Noun, VERSIONS_QUOTA};
+pub use tables::is_usage_record;
 pub use typed_change::TypedChange;
 pub(crate) use typed_change::changes;

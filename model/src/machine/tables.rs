@@ -168,11 +168,17 @@ pub(crate) const BOOTSTRAP_SECRET: u8 = 157;
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.
 pub(crate) fn record_key(table: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let mut key = vec![table];
+    let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
+    key.push(table);
     for part in parts {
         key.extend_from_slice(part);
     }
     key
+}
+
+/// Whether a record counts the uses of a key, and so is rewritten for as long as that key is in use.
+pub fn is_usage_record(key: &[u8]) -> bool {
+    matches!(key.first(), Some(&(USAGE | COMBINED_USAGE)))
 }
 
 /// Encodes a scope (the cluster, a namespace or a key) as part of a storage key. No encoding is a

@@ -76,14 +76,14 @@ impl DurableState {
 
     pub(crate) fn holds_durably(&self, entry: &LogId) -> bool {
         self.holds(entry)
-            && entry.index() <= self.log.durable_index().max(self.store.meta().index())
+            && entry.index() <= self.log.durable_index().max(self.store.applied_index())
     }
 
     fn holds(&self, entry: &LogId) -> bool {
         // Applied and purged entries are committed, so comparing indexes is enough: only one entry
         // is ever committed at an index.
         let purged = self.log.state().purged.map_or(0, |purged| purged.index);
-        entry.index() <= purged.max(self.store.meta().index())
+        entry.index() <= purged.max(self.store.applied_index())
             || self.entry(entry.index()).as_ref() == Some(entry)
     }
 

@@ -34,9 +34,14 @@ impl Replica {
         }
     }
 
-    /// Returns the changes from the index `after` to `view`, or `None` if the journal lacks some.
-    pub fn changes_after(&self, view: &View<'_>, after: u64) -> Option<StateDelta> {
-        self.0.store.journal().as_ref()?.delta(after, view.meta())
+    /// Reads the state together with its changes since the index `after`. They are `None` if the
+    /// journal lacks some.
+    pub fn read_with_changes<T>(
+        &self,
+        after: u64,
+        read_fn: impl FnOnce(&View<'_>, Option<StateDelta>) -> T,
+    ) -> T {
+        self.0.store.read_with_changes(after, read_fn)
     }
 
     /// Builds a snapshot that holds everything applied by now, and returns its index.
@@ -44,7 +49,7 @@ impl Replica {
     pub fn snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, SnapshotError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-            let target_index = self.0.store.meta().index();
+            let target_index = self.0.store.applied_index();
             let mut metrics = self.0.raft.metrics();
             loop {
                 let newest = self.0.snapshots.newest().map_or(0, |file| file.index());

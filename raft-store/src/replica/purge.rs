@@ -87,7 +87,7 @@ impl Replica {
         append_entry: AppendEntry<'_>,
         deadline: Instant,
     ) -> Result<u64, PurgeError> {
-        while self.0.store.meta().index() < index {
+        while self.0.store.applied_index() < index {
             append_entry().await;
             pause(POLL_INTERVAL, deadline, "a new entry from the leader").await?;
         }

@@ -38,22 +38,21 @@ impl Replica {
 
     /// Returns the index of the last log entry that this node has applied.
     pub fn applied_index(&self) -> u64 {
-        self.0.store.meta().index()
+        self.0.store.applied_index()
     }
 
     /// Waits until this node has applied the log up to `index`. Works on followers too.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
         let _stage = stages::enter(Stage::Commit);
         let mut metrics = self.0.raft.metrics();
-        while self.0.store.meta().index() < index {
+        while self.0.store.applied_index() < index {
             let changed = timeout_at(deadline, metrics.changed()).await;
             changed.map_err(|_| BarrierError::Timeout)?.map_err(|_| BarrierError::Stopped)?;
         }
         Ok(())
     }
 
-    /// Runs the closure on a consistent view of the replicated state. It holds a read lock, so no
-    /// log entries are applied meanwhile and nested calls can deadlock.
+    /// Runs the closure on a consistent view of the replicated state.
     pub fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
         self.0.store.read(read_fn)
     }

@@ -42,7 +42,7 @@ impl SurvivingReplica {
         let OpenStorage { lock, log, store, .. } =
             recovery::open(config, &FatalSignal::new(), &recovery::no_peers)?;
         let read = || {
-            let applied = store.meta().index();
+            let applied = store.applied_index();
             let entries = log.read(applied + 1..).map_err(io::Error::other)?;
             let entries = entries.iter().map(parse).collect::<io::Result<Vec<_>>>()?;
             evaluate_batch(&store, entries, config.format_max).map_err(io::Error::other)
@@ -55,7 +55,7 @@ impl SurvivingReplica {
         }
         let known: Option<LogId> =
             log.state().committed.and_then(|committed| decode(&committed).ok());
-        let committed = index_of(known.as_ref()).max(store.meta().index());
+        let committed = index_of(known.as_ref()).max(store.applied_index());
         Ok(Self { store, log, tail: effects.changes, meta: effects.meta, committed, _lock: lock })
     }
 

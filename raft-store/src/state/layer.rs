@@ -93,9 +93,10 @@ impl Layer {
             .map_err(|error| self.body.read_error(&error))
     }
 
-    /// Lets the cache hold every chunk of this layer.
+    /// Lets the cache hold every chunk with usage counters. They are adjacent, so they share no slot.
     pub(super) fn enlarge_cache(&self) {
-        self.body.replace_cache(self.chunk_index().len().max(1));
+        let chunks = self.chunk_index().iter().filter(|chunk| model::is_usage_record(&chunk.first));
+        self.body.replace_cache(RUN_SLOTS + chunks.count());
     }
 
     /// Undoes [`Self::enlarge_cache`] for a sorted run.

@@ -241,7 +241,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let newest = self.snapshots.newest().map(|file| file.index());
-        if !force && newest == Some(self.store.meta().index()) {
+        if !force && newest == Some(self.store.applied_index()) {
             return None;
         }
         if !force && !self.budget.fits(size_estimate(&self.store.meta())) {

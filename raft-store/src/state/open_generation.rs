@@ -26,9 +26,9 @@ use crate::storage::state_meta::StateMeta;
 /// releases (state format versions 1 and 2). The rest of the sled key is the deleted key.
 const TOMBSTONE_PREFIX_LEN: usize = 2;
 
-/// The newest sorted runs hold the counters of the keys in use, which the next writes must find. Their
-/// chunks stay in memory once read. Each has at most the size of a memtable.
-const FULLY_CACHED_RUNS: usize = 3;
+/// The newest sorted runs hold the counters of the keys in use, which the next writes must find. Those
+/// chunks stay in memory once read.
+const RUNS_WITH_CACHED_COUNTERS: usize = 3;
 
 /// The state machine's open database: a snapshot file, a sled directory with the changes since that
 /// snapshot, and a memtable with unflushed changes. Every write also updates a digest of all
@@ -403,7 +403,7 @@ impl OpenGeneration {
             layer.enlarge_cache();
             self.layers.push(layer);
             self.moves += 1;
-            if let Some(older) = self.runs_after(0).iter().rev().nth(FULLY_CACHED_RUNS) {
+            if let Some(older) = self.runs_after(0).iter().rev().nth(RUNS_WITH_CACHED_COUNTERS) {
                 older.shrink_cache();
             }
         }

@@ -1,7 +1,7 @@
 //! Caches the records that were read recently, so that using a key searches no layer.
 //!
 //! Readers fill the cache while they hold the store's read lock, and `StateStore::commit` updates it
-//! under the write lock. A reader therefore never sees an outdated value.
+//! under the write lock. A reader therefore never stores an outdated value.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -45,6 +45,12 @@ impl RecordCache {
         }
     }
 
+    /// Returns a record that was read recently. Unlike [`Self::get`], this needs no lock on the store.
+    #[expect(clippy::option_option, reason = "a record can be known not to exist")]
+    pub(super) fn get_recent(&self, name: &[u8]) -> Option<Option<Vec<u8>>> {
+        self.shard(name).recent.get(name).cloned()
+    }
+
     /// Returns a record, and calls `load` if it is not cached.
     pub(super) fn get(
         &self,
@@ -76,7 +82,7 @@ impl RecordCache {
     }
 
     /// Updates the changed records that are cached. It adds none, because most are not read again.
-    pub(super) fn update(&mut self, changes: &Changes) {
+    pub(super) fn update(&self, changes: &Changes) {
         for (name, new) in changes {
             let Shard { recent, recent_bytes, older } = &mut *self.shard(name);
             match recent.get_mut(name.as_slice()) {
@@ -91,8 +97,10 @@ impl RecordCache {
         }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.shards.fill_with(Mutex::default);
+    pub(super) fn clear(&self) {
+        for shard in &self.shards {
+            *shard.lock().unwrap_or_else(PoisonError::into_inner) = Shard::default();
+        }
     }
 
     fn shard(&self, name: &[u8]) -> MutexGuard<'_, Shard> {

@@ -1,4 +1,4 @@
-//! The live key-value store, with the lock that gives each read a consistent view.
+//! The live key-value store. Its lock is held for one lookup, one page of a scan, or one write.
 
 mod rebase;
 
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use model::{Changes, StateReadError};
+use model::{Changes, Record, StateReadError};
 use tokio::sync::oneshot;
 
 use crate::fatal::FatalSignal;
@@ -21,10 +21,10 @@ use crate::state::divergence::Divergence;
 use crate::state::flusher::{self, FlushRequest};
 use crate::state::freeze::FrozenState;
 use crate::state::generation::Generations;
-use crate::state::journal::Journal;
+use crate::state::history::StateVersion;
+use crate::state::journal::{Journal, StateDelta};
 use crate::state::layer::Layer;
 use crate::state::open_generation::{OpenGeneration, PendingRun};
-use crate::state::read_check::ReentrancyGuard;
 use crate::state::record_cache::RecordCache;
 use crate::state::run;
 use crate::state::scrub_pass::ScrubPass;
@@ -32,7 +32,6 @@ use crate::state::view::View;
 use crate::storage::corruption::Corruption;
 use crate::storage::files::unix_seconds;
 use crate::storage::state_meta::{META_KEY, StateMeta};
-use crate::types::term_of;
 
 /// The memtable is flushed when it reaches this size.
 const MEMTABLE_BYTES_MAX: usize = 24 << 20;
@@ -69,6 +68,9 @@ impl StateReader {
 pub(crate) struct StateStore {
     generations: Generations,
     inner: RwLock<StoreInner>,
+    /// The version at which new views begin. Lock order: after `inner`.
+    newest: Mutex<Arc<StateVersion>>,
+    cache: RecordCache,
     leaves: LeafStore,
     /// The last applied log index whose effects would survive a power loss.
     durable: AtomicU64,
@@ -91,7 +93,6 @@ pub(crate) struct StateStore {
 #[derive(Debug)]
 struct StoreInner {
     loaded: OpenGeneration,
-    cache: RecordCache,
     /// While the store is switching to a newly built snapshot file, collects the keys written
     /// meanwhile, whose values in that snapshot are outdated. `None` at other times.
     changed_keys: Option<BTreeSet<Vec<u8>>>,
@@ -109,10 +110,13 @@ impl StateStore {
         let durable = AtomicU64::new(loaded.meta.index());
         let durable_generation = Mutex::new(loaded.number);
         let cache = RecordCache::new(cache_bytes);
-        let inner = RwLock::new(StoreInner { loaded, cache, changed_keys: None });
+        let newest = Mutex::new(StateVersion::new(&loaded.meta));
+        let inner = RwLock::new(StoreInner { loaded, changed_keys: None });
         let store = Arc::new(Self {
             generations,
             inner,
+            newest,
+            cache,
             leaves,
             durable,
             durable_generation,
@@ -132,11 +136,10 @@ impl StateStore {
         Ok(store)
     }
 
-    /// Runs the closure on a consistent view of the records. Nested calls can deadlock.
+    /// Runs the closure on a consistent view of the records.
     pub(crate) fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
-        let _read_check = ReentrancyGuard::begin(self);
-        let inner = self.inner();
-        read_fn(&View::with_cache(&inner.loaded, &inner.cache))
+        let version = Arc::clone(&self.newest());
+        read_fn(&View::live(self, version))
     }
 
     /// Like [`Self::read`], but returns `None` unless the last applied entry is from `term`.
@@ -145,10 +148,46 @@ impl StateStore {
         term: u64,
         read_fn: impl FnOnce(&View<'_>) -> T,
     ) -> Option<T> {
-        let _read_check = ReentrancyGuard::begin(self);
+        let version = Arc::clone(&self.newest());
+        (version.term == term).then(|| read_fn(&View::live(self, version)))
+    }
+
+    /// Like [`Self::read`], and also passes the journal's changes from the index `after` to the view.
+    pub(crate) fn read_with_changes<T>(
+        &self,
+        after: u64,
+        read_fn: impl FnOnce(&View<'_>, Option<StateDelta>) -> T,
+    ) -> T {
         let inner = self.inner();
-        let applied = inner.loaded.meta.applied.as_ref();
-        (term_of(applied) == term).then(|| read_fn(&View::with_cache(&inner.loaded, &inner.cache)))
+        let delta =
+            self.journal().as_ref().and_then(|journal| journal.delta(after, &inner.loaded.meta));
+        let version = Arc::clone(&self.newest());
+        drop(inner);
+        read_fn(&View::live(self, version), delta)
+    }
+
+    pub(super) fn get_newest(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
+        self.generations.damage().guard(|| match self.cache.get_recent(key) {
+            Some(value) => Ok(value),
+            None => {
+                let inner = self.inner();
+                self.cache.get(key, || inner.loaded.get(key))
+            }
+        })
+    }
+
+    pub(super) fn scan_newest(
+        &self,
+        prefix: &[u8],
+        start: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Record>, StateReadError> {
+        self.inner().loaded.scan(prefix, start, limit)
+    }
+
+    /// The index of the last applied log entry.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.newest().index
     }
 
     pub(crate) fn meta(&self) -> StateMeta {
@@ -209,9 +248,15 @@ impl StateStore {
             journal.record(state_meta.index(), &changes);
         }
         let (_, bytes_before) = inner.loaded.runs_and_memtable_bytes();
-        inner.cache.update(&changes);
+        {
+            let mut newest = self.newest();
+            let old_values =
+                || changes.keys().cloned().zip(staged.before.iter().cloned()).collect();
+            StateVersion::advance(&mut newest, &state_meta, old_values);
+            self.cache.update(&changes);
+        }
         let applied = inner.loaded.apply_staged(changes, &staged, state_meta);
-        applied.inspect_err(|_| inner.cache.clear())?;
+        applied.inspect_err(|_| self.cache.clear())?;
         let (_, bytes_after) = inner.loaded.runs_and_memtable_bytes();
         drop(inner);
         if bytes_before < MEMTABLE_BYTES_MAX && bytes_after >= MEMTABLE_BYTES_MAX {
@@ -278,7 +323,7 @@ impl StateStore {
     pub(crate) fn corrupt_record(&self) {
         let mut inner = self.inner_mut();
         inner.loaded.corrupt_record();
-        inner.cache.clear();
+        self.cache.clear();
     }
 
     /// Takes a point-in-time view for building a snapshot. Flushes the memtable first, so that
@@ -312,15 +357,20 @@ impl StateStore {
         if let Some(journal) = self.journal().as_mut() {
             *journal = Journal::new(index);
         }
-        inner.cache.clear();
         let old = std::mem::replace(&mut inner.loaded, loaded);
+        let old_number = old.number;
+        let old_version = {
+            let mut newest = self.newest();
+            newest.end_with(old);
+            self.cache.clear();
+            std::mem::replace(&mut *newest, StateVersion::new(&inner.loaded.meta))
+        };
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);
         // Delete the replaced sled directories: the one that was open, and the one that the
         // `CURRENT` file named. They differ if a snapshot build switched directories and no flush
         // has updated that file yet.
-        let old_number = old.number;
-        drop(old);
+        drop(old_version);
         self.generations.remove(before);
         self.generations.remove(old_number);
         Ok(())
@@ -448,6 +498,10 @@ impl StateStore {
 
     fn scrub_pass(&self) -> MutexGuard<'_, Option<ScrubPass>> {
         self.scrub_pass.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn newest(&self) -> MutexGuard<'_, Arc<StateVersion>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn inner(&self) -> RwLockReadGuard<'_, StoreInner> {

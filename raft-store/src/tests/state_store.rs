@@ -211,6 +211,54 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
+    #[test]
+    fn an_open_view_blocks_no_write_and_sees_none(
+        first in changes(40),
+        steps in prop::collection::vec(step(), 1..8),
+        after in prop::option::of(key()),
+        limit in 1_usize..20,
+    ) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut rig = StoreFixture::open(dir.path());
+        let mut model = BTreeMap::new();
+        rig.commit(&first);
+        apply_to_model(&mut model, &first);
+        let opened = model.clone();
+        Arc::clone(&rig.store).read(|view| {
+            for step in steps {
+                match step {
+                    Step::Commit(changes) => {
+                        rig.commit(&changes);
+                        apply_to_model(&mut model, &changes);
+                    }
+                    Step::Snapshot(changes) => {
+                        let frozen = rig.store.freeze().expect("the state freezes");
+                        rig.commit(&changes);
+                        apply_to_model(&mut model, &changes);
+                        build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
+                    }
+                    Step::Install(changes) => {
+                        apply_to_model(&mut model, &changes);
+                        rig.install(&model);
+                    }
+                    Step::Flush | Step::Reopen | Step::ReopenWithoutIndexes => {
+                        rig.store.flush_now().expect("flush succeeds");
+                    }
+                }
+                for (after, limit) in [(after.as_deref(), limit), (None, usize::MAX)] {
+                    assert_eq!(view.scan(&[], after, limit).unwrap(), opened.scan(&[], after, limit).unwrap());
+                }
+                for key in every_key() {
+                    assert_eq!(view.get(&key).unwrap().as_ref(), opened.get(&key));
+                }
+            }
+        });
+        rig.close();
+    }
+}
+
 fn numbered_key(number: u32) -> Vec<u8> {
     [&[5], &number.to_be_bytes()[..]].concat()
 }

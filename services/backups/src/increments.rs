@@ -96,14 +96,14 @@ impl IncrementWriter {
         self.service.check_not_diverged()?;
         let handles = &self.service.handles;
         let writer = handles.local.node_id();
-        handles.local.read(|view| {
+        handles.replica.read_with_changes(head.index, |view, delta| {
             // Destruction certificates rely on no increment reaching the end of its chain.
             let record = view::backup_chain(view, chain.cluster, chain.base_index)?;
             let is_open =
                 record.is_some_and(|record| record.end.is_none() && record.folder == chain.folder);
             let secret = view::increment_secret(view)?.filter(|_| is_open);
             let secret = secret.ok_or_else(|| Error::WrongState("a newer chain exists".into()))?;
-            let delta = handles.replica.changes_after(view, head.index).ok_or_else(|| {
+            let delta = delta.ok_or_else(|| {
                 Error::Internal("too many changes have waited in this node's memory".into())
             })?;
             let at = view::now(view)?;

@@ -29,7 +29,7 @@ use crate::service::EvidenceService;
 const PERIODS_MAX: usize = 200_000;
 /// How long one request searches the audit log for uses. A report has no such limit.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
-/// The most names that are looked up at once, because reading blocks the state machine.
+/// The most names that are looked up at once, because an open view holds memory.
 const NAMES_PER_READ: usize = 500;
 
 /// The access history, and the part of the requested period that it covers.

@@ -30,7 +30,7 @@ use values::{AuditEntry, Bytes64};
 pub use self::output::{ReportOutput, ReportPart};
 use crate::{Auditor, EvidenceService};
 
-/// The most records that are read at once, because reading blocks the state machine.
+/// The most records that are read at once, because an open view holds memory.
 const PAGE_SIZE: usize = 500;
 /// How often to wait for a checkpoint. One wait is shorter than an election can be.
 const CHECKPOINT_ATTEMPTS: usize = 4;
