@@ -17,3 +17,4 @@ pub(crate) mod readiness;
 pub(crate) mod round_trips;
 pub(crate) mod runtime;
 pub(crate) mod successor;
+pub(crate) mod vote_pause;

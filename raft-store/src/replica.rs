@@ -123,6 +123,23 @@ impl Replica {
         self.0.round_trips.of_distant_quorum()
     }
 
+    /// How long a member's disk takes for a sync. Only the leader knows that of other members.
+    pub fn sync_time(&self, node: NodeId) -> Duration {
+        if node == self.0.node {
+            self.0.log.sync_time()
+        } else {
+            self.0.round_trips.sync_time(node.0)
+        }
+    }
+
+    /// Whether a member has responded to this leader within the time of an election.
+    pub fn is_responding(&self, node: NodeId) -> bool {
+        let metrics = self.0.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let last_response = metrics.heartbeat.as_ref().and_then(|all| *all.get(&node.0)?);
+        last_response.is_some_and(|at| at.elapsed() < self.0.election_time)
+    }
+
     /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
     /// delay heartbeats.
     pub fn runtime(&self) -> Handle {
@@ -188,7 +205,7 @@ impl Replica {
         let readiness = &self.0.handler.readiness;
         readiness.was_reached()
             || readiness.is_reached(LogProgress {
-                applied: self.0.store.meta().index(),
+                applied: self.0.store.applied_index(),
                 last: self.0.log.state().last.map_or(0, |(index, _)| index),
                 is_leader: self.0.raft.metrics().borrow_watched().state.is_leader(),
             })

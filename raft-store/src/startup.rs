@@ -23,6 +23,7 @@ use crate::consensus::network::RaftTransport;
 use crate::consensus::raft::{Raft, raft_config};
 use crate::consensus::readiness::Readiness;
 use crate::consensus::runtime::RaftRuntime;
+use crate::consensus::vote_pause::VotePause;
 use crate::disk_budget::DiskBudget;
 use crate::error::OpenError;
 use crate::fatal::FatalSignal;
@@ -140,7 +141,7 @@ impl RecoveredReplica {
 
             let log_size = Arc::new(LogSize::default());
             let snapshot = snapshots.newest().map_or(0, |file| file.index());
-            let since = log.entry_sizes(snapshot + 1..=store.meta().index());
+            let since = log.entry_sizes(snapshot + 1..=store.applied_index());
             log_size.add(since.iter().map(|(_, bytes)| *bytes as u64).sum());
 
             let machine = StateMachine::new(
@@ -152,7 +153,8 @@ impl RecoveredReplica {
                 config.format_max,
             );
             let subscribers = machine.subscribers();
-            let log_store = LogStore::new(log.clone(), Some(Arc::clone(&store)));
+            let mut log_store = LogStore::new(log.clone(), Some(Arc::clone(&store)));
+            log_store.vote_pause = Arc::new(VotePause::new(config.election_min));
             let network = RaftTransport {
                 peers,
                 addresses,
@@ -168,6 +170,7 @@ impl RecoveredReplica {
                 heartbeats_paused: Arc::default(),
                 state: handler.state.clone(),
                 round_trips: Arc::default(),
+                vote_pause: Arc::clone(&log_store.vote_pause),
                 sequences: Arc::default(),
             };
             let round_trips = Arc::clone(&network.round_trips);

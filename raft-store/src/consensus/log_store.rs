@@ -8,6 +8,7 @@ use std::sync::Arc;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
+use crate::consensus::vote_pause::VotePause;
 use crate::state::StateStore;
 use crate::storage::completion::completion;
 use crate::storage::raft_format::{decode, encode};
@@ -25,11 +26,12 @@ pub(crate) struct LogStore {
     /// The state machine's storage. Log entries may be purged only after it has synced their
     /// effects to disk. `None` in tests of the log alone.
     store: Option<Arc<StateStore>>,
+    pub(crate) vote_pause: Arc<VotePause>,
 }
 
 impl LogStore {
     pub(crate) fn new(log: wal::Log, store: Option<Arc<StateStore>>) -> Self {
-        Self { log, store }
+        Self { log, store, vote_pause: Arc::default() }
     }
 
     /// Ensures that the state is durable up to `upto` before the log is purged that far, flushing
@@ -100,9 +102,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        // Raft needs only the term and the candidate on disk. That the candidate has won may wait for
+        // its first entry, which saves two syncs on the leader and then two on each follower.
+        if self.read_vote().await?.is_some_and(|stored| stored.leader_id() == vote.leader_id()) {
+            self.log.save_vote_lazily(encode(vote));
+            return Ok(());
+        }
+        let started = tokio::time::Instant::now();
         let (done, written) = completion();
         self.log.save_vote(encode(vote), done);
-        written.await.map_err(io::Error::other)?
+        let result = written.await.map_err(io::Error::other)?;
+        self.vote_pause.record_write(started.elapsed());
+        result
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -141,14 +152,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.ensure_state_durable(upto.index()).await?;
-        let (done, written) = completion();
         let purged = wal::PurgePoint {
             index: upto.index(),
             term: **upto.committed_leader_id(),
             note: Vec::new(),
         };
-        self.log.purge(purged, done);
-        written.await.map_err(io::Error::other)?
+        // Raft sends no heartbeats while it waits here, and a purge takes several syncs. A crash only
+        // leaves the entries in the log, and after a failure the next write fails too.
+        self.log.purge(purged, Box::new(drop));
+        Ok(())
     }
 }
 

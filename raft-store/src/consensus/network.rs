@@ -31,6 +31,7 @@ use crate::consensus::messages::{
 use crate::consensus::piggyback;
 use crate::consensus::round_trips::RoundTrips;
 use crate::consensus::successor::TransferTarget;
+use crate::consensus::vote_pause::VotePause;
 use crate::disk_budget::{DiskBudget, DiskStatus};
 use crate::fencing::durable_state::DurableState;
 use crate::fencing::fence::FenceState;
@@ -50,6 +51,9 @@ use crate::types::{LogId, TypeConfig, Vote};
 /// with a slow disk would time out and be resent forever. A dead follower is detected by its broken
 /// connection instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// The timeout for a vote, which the voter must write to disk. A late vote still counts in its term.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) const SNAPSHOT_TIMEOUTS: UploadTimeouts = UploadTimeouts {
     chunk: Duration::from_secs(10),
@@ -78,6 +82,7 @@ pub(crate) struct RaftTransport {
     pub(crate) heartbeats_paused: Arc<AtomicBool>,
     pub(crate) state: StateReader,
     pub(crate) round_trips: Arc<RoundTrips>,
+    pub(crate) vote_pause: Arc<VotePause>,
     /// How many sequences of overlapping requests this node has started.
     pub(crate) sequences: Arc<AtomicU64>,
 }
@@ -226,7 +231,8 @@ impl RaftClient {
         } else {
             // A request that overlaps another may wait for that one's sync before its own.
             let syncs = if position.is_some_and(|position| position.offset > 0) { 2 } else { 1 };
-            time_limit.max(APPEND_TIMEOUT_MIN) * syncs
+            let sync_time = self.network.round_trips.sync_time(self.target);
+            (time_limit.max(APPEND_TIMEOUT_MIN) + 3 * sync_time) * syncs
         };
         // Cap the commit index at this node's durable index, because followers take it as proof
         // that this node has those entries on disk.
@@ -255,11 +261,15 @@ impl RaftClient {
     ) -> CallResult<AppendReply> {
         self.check_not_fenced()?;
         let started = Instant::now();
-        let reply = self.call_encoded(message, sent.time_limit).await?;
-        if sent.bytes == 0 {
-            self.network.round_trips.record(self.target, started.elapsed());
+        let reply = self.call_encoded(message, sent.time_limit).await;
+        let time = started.elapsed();
+        let round_trips = &self.network.round_trips;
+        if sent.bytes > 0 && (reply.is_ok() || time >= sent.time_limit) {
+            round_trips.record_append(self.target, time);
+        } else if reply.is_ok() {
+            round_trips.record(self.target, time);
         }
-        Ok(reply)
+        reply
     }
 
     /// Records what the member has promised. Responses must come in the order of their requests.
@@ -388,7 +398,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let own_vote = request.vote;
         self.check_not_blocked(option.hard_ttl()).await?;
         let response: VoteReply =
-            self.call(&RaftMessage::Vote(request.into()), option.hard_ttl()).await?;
+            self.call(&RaftMessage::Vote(request.into()), VOTE_TIMEOUT).await?;
         self.validate_term(&response.vote, &own_vote)?;
         // Whether or not the vote was granted, the response carries the vote that the peer has
         // persisted.
@@ -402,6 +412,9 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
+        if self.network.vote_pause.is_active() {
+            return Err(Unreachable::new(&AnyError::error("this node has just voted")).into());
+        }
         self.check_not_blocked(option.hard_ttl()).await?;
         let own_vote = request.vote;
         let response: VoteReply =

@@ -13,9 +13,10 @@
 
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use futures_util::{Stream, StreamExt, stream};
 use openraft::raft::AppendEntriesRequest;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::types::TypeConfig;
 
@@ -30,21 +31,27 @@ pub(crate) fn coalesce_commits(
 ) -> impl Stream<Item = Request> {
     // After an RPC with entries, `last_sent` holds the commit index that it carried, and the time at
     // which that last advanced.
-    stream::unfold((requests.fuse(), None), |(mut requests, last_sent)| async move {
-        let mut request = requests.next().await?;
-        if last_sent.is_some()
-            && request.entries.is_empty()
-            && let Ok(Some(next)) = timeout(COMMIT_DELAY, requests.next()).await
-        {
-            request = next;
-        }
-        let has_entries = !request.entries.is_empty();
-        let (commit, since) = last_sent
-            .filter(|(_, since): &(_, Instant)| has_entries && since.elapsed() < COMMIT_DELAY)
-            .unwrap_or_else(|| (request.leader_commit, Instant::now()));
-        request.leader_commit = commit;
-        Some((request, (requests, has_entries.then_some((commit, since)))))
-    })
+    // The timer is reused, because postponing one is cheap, and a new one would wake the runtime's thread.
+    let timer = Box::pin(sleep(COMMIT_DELAY));
+    stream::unfold(
+        (requests.fuse(), timer, None),
+        |(mut requests, mut timer, last_sent)| async move {
+            let mut request = requests.next().await?;
+            if last_sent.is_some() && request.entries.is_empty() {
+                timer.as_mut().reset(Instant::now() + COMMIT_DELAY);
+                if let Either::Left((Some(next), _)) = select(requests.next(), timer.as_mut()).await
+                {
+                    request = next;
+                }
+            }
+            let has_entries = !request.entries.is_empty();
+            let (commit, since) = last_sent
+                .filter(|(_, since): &(_, Instant)| has_entries && since.elapsed() < COMMIT_DELAY)
+                .unwrap_or_else(|| (request.leader_commit, Instant::now()));
+            request.leader_commit = commit;
+            Some((request, (requests, timer, has_entries.then_some((commit, since)))))
+        },
+    )
 }
 
 #[cfg(test)]
@@ -74,11 +81,7 @@ mod tests {
             tokio::time::advance(round_trip).await;
             index_of(request.leader_commit.as_ref())
         };
-        coalesce_commits(inputs)
-            .then(send)
-            .take_until(tokio::time::sleep(COMMIT_DELAY * 20))
-            .collect()
-            .await
+        coalesce_commits(inputs).then(send).take_until(sleep(COMMIT_DELAY * 20)).collect().await
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,5 @@
-//! Estimates the network's round trip to each member from the heartbeats.
+//! Estimates the network's round trip to each member from the heartbeats, and the time of its
+//! disk's syncs from the appends.
 //!
 //! The estimate is the fastest recent heartbeat, so that a busy member does not look distant.
 
@@ -13,10 +14,13 @@ use tokio::time::Instant;
 const DISTANT_MIN: Duration = Duration::from_millis(2);
 /// A heartbeat counts for between one and two of these periods.
 const PERIOD: Duration = Duration::from_secs(1);
+/// Timeouts grow with a member's sync time, and must stay bounded if it never responds.
+const SYNC_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct RoundTrips {
     members: Mutex<BTreeMap<u64, FastestHeartbeats>>,
+    syncs: Mutex<BTreeMap<u64, wal::SyncTimes>>,
     /// The round trip to a distant quorum in microseconds, or 0.
     quorum: AtomicU64,
 }
@@ -35,6 +39,22 @@ impl FastestHeartbeats {
 }
 
 impl RoundTrips {
+    /// Records how long a member took to acknowledge entries.
+    pub(crate) fn record_append(&self, member: u64, time: Duration) {
+        let network = self.members().get(&member).map_or_default(|fastest| fastest.current);
+        let sync_time = time.saturating_sub(network).min(SYNC_TIME_MAX);
+        self.syncs().entry(member).or_default().record(sync_time);
+    }
+
+    /// Returns how long a member's syncs took when this node last led, or zero if it never has.
+    pub(crate) fn sync_time(&self, member: u64) -> Duration {
+        self.syncs().get(&member).map_or_default(wal::SyncTimes::estimate)
+    }
+
+    fn syncs(&self) -> MutexGuard<'_, BTreeMap<u64, wal::SyncTimes>> {
+        self.syncs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn record(&self, member: u64, round_trip: Duration) {
         let mut members = self.members();
         let fastest = match members.get(&member).copied().filter(FastestHeartbeats::is_recent) {

@@ -35,11 +35,15 @@ impl Replica {
             if !self.status().voters.iter().all(|voter_set| voter_set.contains(&to)) {
                 return Err(TransferError::NotVoter(to));
             }
+            // The target and the other voters must write the last entries, and then their votes.
+            let voters = self.status().voters.into_iter().flatten();
+            let others = voters.filter(|voter| *voter != self.0.node && self.is_responding(*voter));
+            let sync_time = others.map(|voter| self.sync_time(voter)).max().unwrap_or_default();
             let handover = LeadershipTransfer {
                 raft: self.0.raft.clone(),
                 leader: self.watch_leader(),
                 proposal_lock: Arc::clone(&self.0.proposal_lock),
-                election_time: self.0.election_time,
+                election_time: self.0.election_time + 6 * sync_time,
                 term,
                 to,
             };

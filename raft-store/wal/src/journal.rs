@@ -58,6 +58,7 @@ pub(crate) struct Journal {
     /// file that tells recovery how far the log is durable.
     marked: (u64, u64),
     synced_at: Instant,
+    pub(crate) sync_times: crate::SyncTimes,
     was_busy: bool,
     must_write_marker: bool,
     must_recycle: bool,
@@ -89,6 +90,7 @@ impl Journal {
             synced: end,
             marked: (sequence, end),
             synced_at: Instant::now(),
+            sync_times: crate::SyncTimes::default(),
             was_busy: false,
             must_write_marker: false,
             must_recycle: false,
@@ -121,9 +123,14 @@ impl Journal {
     }
 
     pub(crate) fn put_vote(&mut self, vote: Vec<u8>) -> io::Result<()> {
+        self.must_write_marker = true;
+        self.put_unmarked_vote(vote)
+    }
+
+    /// Like [`Self::put_vote`], but leaves the tail marker to its next update.
+    pub(crate) fn put_unmarked_vote(&mut self, vote: Vec<u8>) -> io::Result<()> {
         self.put(RecordKind::Vote, false, self.metadata.vote_number + 1, 0, &vote)?;
         self.metadata.set_vote(vote);
-        self.must_write_marker = true;
         Ok(())
     }
 
@@ -186,6 +193,8 @@ impl Journal {
     /// file is up to date.
     pub(crate) fn marker_due(&self, idle: Duration) -> Option<Instant> {
         let idle = if self.was_busy { idle.saturating_mul(BUSY_IDLE_FACTOR) } else { idle };
+        // The next write would wait for the marker, which matters if the disk is slow.
+        let idle = idle.max(2 * self.sync_times.estimate());
         (self.marked != self.position()).then(|| self.synced_at + idle)
     }
 
@@ -276,6 +285,7 @@ impl Journal {
         file.sync_data()?;
         self.synced_at = Instant::now();
         (self.on_sync)(self.synced_at - started_at);
+        self.sync_times.record(self.synced_at - started_at);
         self.end = self.next_offset();
         self.synced = self.end;
         self.was_busy = self.buffer.len() >= BUSY_BYTES;

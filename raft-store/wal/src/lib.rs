@@ -36,6 +36,7 @@ mod log;
 mod metadata;
 mod recover;
 mod segment;
+mod sync_times;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -46,4 +47,5 @@ pub use error::{OpenError, ReadError, WriteError};
 pub use exhaustion::is_resource_exhausted;
 pub use files::{DataFile, Files, RealFiles};
 pub use log::Log;
+pub use sync_times::SyncTimes;
 pub use writer::WriteCallback;

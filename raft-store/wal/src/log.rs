@@ -7,6 +7,7 @@ use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use crate::entry::{Entry, LogState, Options, PurgePoint, RecoveredLog, Stats};
 use crate::error::{OpenError, ReadError, WriteError};
@@ -83,6 +84,26 @@ impl Log {
             state.metadata.set_vote(vote.clone());
             WriteRequest::Vote(vote, done)
         });
+    }
+
+    /// Saves a vote whose loss would be harmless. It is written with the next batch, or when the log
+    /// is closed.
+    pub fn save_vote_lazily(&self, vote: Vec<u8>) {
+        self.submit(Box::new(drop), |state, done| {
+            if let Err(error) = check_size(&vote, VOTE_BYTES_MAX) {
+                return WriteRequest::Rejected(error, done);
+            }
+            state.metadata.set_vote(vote.clone());
+            WriteRequest::LazyVote(vote)
+        });
+    }
+
+    /// How long a sync takes at present. It keeps growing while the disk does not respond.
+    pub fn sync_time(&self) -> Duration {
+        let state = self.0.shared.lock();
+        // One batch can need several syncs.
+        let stalled = state.busy_since.map_or_default(|since| since.elapsed() / 4);
+        state.sync_times.estimate().max(stalled)
     }
 
     /// Saves the commit position lazily. It is written with the next batch, or when the log is
@@ -266,6 +287,8 @@ impl Log {
             waiters: Vec::new(),
             stopped: None,
             stats: journal.stats(),
+            sync_times: crate::SyncTimes::default(),
+            busy_since: None,
         };
         let shared = Arc::new(WriterShared::new(
             state,

@@ -28,6 +28,8 @@ pub(crate) enum WriteRequest {
     RetireFiles(WriteCallback),
     Truncate(Option<(u64, u64)>, WriteCallback),
     Vote(Vec<u8>, WriteCallback),
+    /// A vote that may wait for the next batch.
+    LazyVote(Vec<u8>),
 }
 
 /// State shared between the log handles and the writer thread. One lock covers the queue, index and
@@ -42,6 +44,9 @@ pub(crate) struct WriterState {
     /// Set once the log is closed or has failed. Further writes get this error.
     pub(crate) stopped: Option<WriteError>,
     pub(crate) stats: Stats,
+    pub(crate) sync_times: crate::SyncTimes,
+    /// When the writer began its present work.
+    pub(crate) busy_since: Option<Instant>,
 }
 
 pub(crate) struct WriterShared {
@@ -131,10 +136,12 @@ impl WriterShared {
 
     fn next(&self, journal: &Journal) -> WriterAction {
         let mut state = self.lock();
+        state.busy_since = None;
         loop {
             // A commit position alone is no reason to write. It waits for the next batch.
             let is_stopped = state.stopped.is_some();
             if state.queue.iter().any(|request| is_stopped || request.needs_write()) {
+                state.busy_since = Some(Instant::now());
                 return WriterAction::Batch(std::mem::take(&mut state.queue));
             }
             if is_stopped {
@@ -147,6 +154,7 @@ impl WriterShared {
             };
             let Some(rest) = due.checked_duration_since(Instant::now()).filter(|r| !r.is_zero())
             else {
+                state.busy_since = Some(Instant::now());
                 return WriterAction::Mark;
             };
             let waited = self.work.wait_timeout(state, rest);
@@ -173,6 +181,7 @@ impl WriterShared {
             }
             state.index.evict(self.cache_bytes);
             state.stats = journal.stats();
+            state.sync_times = journal.sync_times;
             let durable = state.durable;
             let waiters = std::mem::take(&mut state.waiters);
             let (ready, waiting): (Vec<_>, Vec<_>) =
@@ -212,6 +221,10 @@ fn write(
                 journal.set_committed(committed);
                 continue;
             }
+            WriteRequest::LazyVote(vote) => {
+                outcome = journal.put_unmarked_vote(vote);
+                continue;
+            }
             WriteRequest::Purge(purged, done) => (journal.put_purged(purged), done),
             WriteRequest::Rejected(error, done) => {
                 callbacks.push((done, Err(error)));
@@ -234,7 +247,7 @@ fn poisoned(cause: &impl ToString) -> WriteError {
 
 impl WriteRequest {
     pub(crate) fn needs_write(&self) -> bool {
-        !matches!(self, Self::Committed(_))
+        !matches!(self, Self::Committed(_) | Self::LazyVote(_))
     }
 
     fn into_done(self) -> Option<WriteCallback> {
@@ -246,7 +259,7 @@ impl WriteRequest {
             | Self::RetireFiles(done)
             | Self::Truncate(_, done)
             | Self::Vote(_, done) => Some(done),
-            Self::Committed(_) => None,
+            Self::Committed(_) | Self::LazyVote(_) => None,
         }
     }
 }

@@ -441,6 +441,7 @@ impl ClusterServices {
         tasks.extend([
             spawn_once_migrated(self.overview.follow_ups.clone().publish_metric().boxed()),
             spawn_once_migrated(fitness.run().boxed()),
+            spawn(self.leadership.clone().watch_disk(self.condition.clone()).boxed()),
             // This runs before the migration, whose commands are rejected if the replicated clock lags.
             spawn(log_clock.run().boxed()),
             spawn_once_migrated(self.peer_handler.preferred_zone.clone().run().boxed()),

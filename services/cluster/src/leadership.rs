@@ -5,6 +5,7 @@ mod clock_skew;
 mod fitness;
 mod log_clock;
 mod preferred_zone;
+mod slow_disk;
 
 pub(crate) use arbiter::run_as_arbiter;
 pub(crate) use fitness::FitnessMonitor;
@@ -196,7 +197,8 @@ impl Leadership {
             let is_fit = statuses.get(&node).is_some_and(|status| status.fit);
             let is_serving =
                 statuses.get(&node).is_some_and(|status| status.phase == Phase::Serving);
-            (is_fit, is_serving, !self.clocks.is_skewed(node), is_preferred, matched, node)
+            let is_fast = !self.has_slower_disk(node);
+            (is_fit, is_serving, !self.clocks.is_skewed(node), is_fast, is_preferred, matched, node)
         };
         candidates
             .into_iter()

@@ -118,6 +118,9 @@ fn member_warning(name: &str, line: &str) -> Finding {
             return serious(id, &message, STATUS);
         }
     }
+    if let Some(cause) = cause("storage.sync") {
+        return warning("slow_disk", &format!("Node {name} reports that {cause}."), STATUS);
+    }
     let id = if cause("tls").is_some() { "expiring_certificate" } else { "node_warning" };
     warning(id, &format!("Node {name} reports a warning. {line}."), STATUS)
 }

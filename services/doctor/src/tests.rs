@@ -160,6 +160,7 @@ const CASES: &[Case] = &[
     ("serious node_down", "kms-2", |facts| facts.members[1].silence = Some("refused".into())),
     ("serious hsm_unavailable", "wrong PIN", |facts| facts.members[1].hsm_failure = Some("wrong PIN".into())),
     ("serious low_disk_space", "kms-3", |facts| facts.members[2].is_short_of_space = true),
+    ("warning slow_disk", "50 ms", |facts| facts.members[0].warnings.push("`storage.sync`: 50 ms".into())),
     ("warning node_warning", "skew", |facts| facts.members[0].warnings.push("`clock`: skew".into())),
     ("warning expiring_certificate", "kms-1", |facts| facts.members[0].warnings.push("`tls`: expires".into())),
     ("serious fault_tolerance", "loss of a node", |facts| facts.survives.nodes = 0),

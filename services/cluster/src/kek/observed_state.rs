@@ -73,6 +73,8 @@ pub(crate) struct RaftProgress {
     pub(crate) learners: BTreeSet<NodeId>,
     pub(crate) joint: bool,
     pub(crate) matched: BTreeMap<NodeId, u64>,
+    /// The learners that have not responded lately. On an idle cluster, they still look caught up.
+    pub(crate) silent_learners: BTreeSet<NodeId>,
     pub(crate) committed: u64,
 }
 
@@ -165,6 +167,7 @@ impl ObservedState {
         let matched = self.raft.matched.get(&node).filter(|matched| **matched > 0);
         self.raft.learners.contains(&node)
             && !self.raft.voters.contains(&node)
+            && !self.raft.silent_learners.contains(&node)
             && matched.is_some_and(|matched| is_caught_up(*matched, self.raft.committed))
             && (!member.role.holds_keks()
                 || self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node)))

@@ -94,6 +94,12 @@ impl StateObserver {
         let status = handles.replica.status();
         let raft = RaftProgress {
             voters: status.voters.iter().flatten().copied().collect(),
+            silent_learners: status
+                .learners
+                .iter()
+                .copied()
+                .filter(|node| !handles.replica.is_responding(*node))
+                .collect(),
             learners: status.learners,
             joint: status.voters.len() > 1,
             matched: status.replication.unwrap_or_default(),

@@ -90,7 +90,8 @@ impl PreferredZone {
 
     async fn healthy_voters(&self) -> Vec<NodeId> {
         let mut candidates = self.leadership.candidates();
-        // A leader with a skewed clock would hand over again at once.
+        // A leader with a skewed clock or a slow disk would hand over again at once.
+        candidates.retain(|voter| !self.leadership.has_slower_disk(voter.node));
         candidates
             .retain(|voter| voter.is_preferred && !self.leadership.clocks.is_skewed(voter.node));
         let polls = candidates.into_iter().map(|voter| async move {

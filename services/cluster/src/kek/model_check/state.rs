@@ -110,6 +110,7 @@ impl State {
                 voters: self.raft_voters.nodes().collect(),
                 learners: self.raft_learners.nodes().collect(),
                 joint: false,
+                silent_learners: std::collections::BTreeSet::new(),
                 matched: (self.raft_voters.nodes().chain(self.raft_learners.nodes()))
                     .map(matched)
                     .collect(),

@@ -62,6 +62,7 @@ fn steady_state() -> ObservedState {
             joint: false,
             matched: nodes(&[1, 2, 3]).into_iter().map(|node| (node, 9000)).collect(),
             committed: 9000,
+            silent_learners: BTreeSet::new(),
         },
         kits: BTreeSet::new(),
         verified_kits: BTreeMap::new(),
@@ -346,6 +347,17 @@ fn next_steps_for_each_state() {
                 observed.raft.learners = nodes(&[4]);
                 observed.raft.matched.insert(NodeId(4), 8990);
                 observed.raft.joint = true;
+            },
+            &[],
+        ),
+        (
+            "the new member has the log, but no longer responds",
+            |observed| {
+                admit(observed, 4);
+                observed.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
+                observed.raft.learners = nodes(&[4]);
+                observed.raft.matched.insert(NodeId(4), 9000);
+                observed.raft.silent_learners = nodes(&[4]);
             },
             &[],
         ),

@@ -46,6 +46,8 @@ pub enum WarningKind {
     Seal,
     /// This node cannot use a signing token, or no node has one that a linked key needs.
     SigningTokens,
+    /// The data directory's disk takes long for each sync.
+    SlowDisk,
     /// This node's state differs from another member's.
     StateDigest,
     Tls,
@@ -76,6 +78,7 @@ impl Label for WarningKind {
             Self::Raft,
             Self::Seal,
             Self::SigningTokens,
+            Self::SlowDisk,
             Self::StateDigest,
             Self::Tls,
             Self::Upgrade,
@@ -103,6 +106,7 @@ impl Label for WarningKind {
             Self::Raft => "raft",
             Self::Seal => "hsm.seal",
             Self::SigningTokens => "signing_tokens",
+            Self::SlowDisk => "storage.sync",
             Self::StateDigest => "state.digest",
             Self::Tls => "tls",
             Self::Upgrade => "upgrade",

@@ -1,0 +1,112 @@
+//! Reports a slow disk, and moves the leadership away from it if a quorum is much faster.
+//!
+//! Every request waits for the leader's own sync, but only for the fastest majority of the others.
+
+use std::time::Duration;
+
+use model_types::NodeId;
+use tokio::time::Instant;
+
+use super::Leadership;
+use crate::status::condition::NodeCondition;
+use crate::status::condition::WarningKind;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A disk that takes this long for each sync is slow.
+const SLOW_SYNC_TIME: Duration = Duration::from_millis(50);
+/// A smaller difference between two disks could be noise, and would make the leadership flap.
+const SLOWDOWN_MIN: u32 = 4;
+/// How long a disk must be slow before it is reported, or much slower before its leader hands over.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
+
+fn is_much_slower(sync_time: Duration, other: Duration) -> bool {
+    sync_time >= SLOW_SYNC_TIME && sync_time >= other * SLOWDOWN_MIN
+}
+
+/// Whether a majority of all voters is much faster than the leader. `others` has the sync times of
+/// the other voters that respond.
+fn has_faster_quorum(own: Duration, others: &[Duration], voters: usize) -> bool {
+    others.iter().filter(|other| is_much_slower(own, **other)).count() > voters / 2
+}
+
+impl Leadership {
+    /// Whether a member would have to hand the leadership back, because its disk is much slower.
+    pub(super) fn has_slower_disk(&self, node: NodeId) -> bool {
+        let replica = &self.handles.replica;
+        is_much_slower(replica.sync_time(node), replica.sync_time(self.handles.local.node_id()))
+    }
+
+    /// The background task.
+    pub(crate) async fn watch_disk(self, condition: NodeCondition) {
+        let replica = &self.handles.replica;
+        let mut slow_since = None;
+        let mut slower_since = None;
+        loop {
+            pipeline::next_poll(POLL_INTERVAL).await;
+            let own = replica.sync_time(self.handles.local.node_id());
+            let now = Instant::now();
+            slow_since = (own >= SLOW_SYNC_TIME).then(|| slow_since.unwrap_or(now));
+            let is_slow = slow_since.is_some_and(|since| now - since >= GRACE_PERIOD);
+            let problem = is_slow.then(|| {
+                format!(
+                    "each sync of the data directory's disk takes more than {} ms, which delays \
+                     requests and elections: give this node a faster disk, or more processor time if it is throttled",
+                    rounded_down(own).as_millis()
+                )
+            });
+            condition.warnings().report(WarningKind::SlowDisk, problem.map_or(Ok(()), Err));
+
+            let is_slower =
+                slow_since.is_some() && self.is_leader() && self.is_slower_than_quorum(own);
+            slower_since = is_slower.then(|| slower_since.unwrap_or(now));
+            if slower_since.take_if(|since| since.elapsed() >= GRACE_PERIOD).is_some() {
+                tracing::warn!(?own, "this leader's disk is much slower than those of a quorum");
+                let faster = self.successor(|node, status| {
+                    status.is_some_and(|status| status.fit)
+                        && is_much_slower(own, replica.sync_time(node))
+                });
+                if let Some(node) = faster.await {
+                    self.hand_over_to(node).await;
+                }
+            }
+        }
+    }
+
+    fn is_slower_than_quorum(&self, own: Duration) -> bool {
+        let replica = &self.handles.replica;
+        let own_id = self.handles.local.node_id();
+        replica.status().voters.iter().all(|voters| {
+            let others =
+                voters.iter().filter(|voter| **voter != own_id && replica.is_responding(**voter));
+            let others: Vec<_> = others.map(|voter| replica.sync_time(*voter)).collect();
+            has_faster_quorum(own, &others, voters.len())
+        })
+    }
+}
+
+/// Rounds to a power of two times the limit, so that the warning is not logged again for each sync.
+fn rounded_down(sync_time: Duration) -> Duration {
+    let factor = sync_time.as_millis() / SLOW_SYNC_TIME.as_millis();
+    SLOW_SYNC_TIME * (1 << factor.max(1).ilog2().min(16))
+}
+
+#[test]
+fn a_leader_hands_over_only_if_a_majority_is_much_faster() {
+    let cases: [(u64, &[u64], usize, bool); 7] = [
+        (1_500, &[1, 2], 3, true),
+        (1_500, &[1, 1_400], 3, false),
+        (1_500, &[1], 3, false),
+        (400, &[150, 150], 3, false),
+        (40, &[1, 1], 3, false),
+        (150, &[1, 1, 1, 900], 5, true),
+        (150, &[], 1, false),
+    ];
+    for (own, others, voters, expected) in cases {
+        let others: Vec<_> = others.iter().copied().map(Duration::from_millis).collect();
+        assert_eq!(
+            has_faster_quorum(Duration::from_millis(own), &others, voters),
+            expected,
+            "{own}"
+        );
+    }
+}
