@@ -394,7 +394,7 @@ impl From<Error> for Problem {
             // check failed.
             Error::Cryptographic => Self::with_detail(Code::CryptographicFailure, DECRYPTION_FAILED),
             Error::TooFewSigners { .. } => Self::with_detail(Code::CryptographicFailure, error.to_string()),
-            Error::RateLimited(_) => {
+            Error::RateLimited(_) | Error::OutdatedLookup => {
                 let body = wire::Problem::new(Code::RateLimited).detail(error.to_string());
                 Self::from_body(wire::Problem { subcode: error.subcode().map(str::to_owned), ..body })
             }
@@ -408,8 +408,6 @@ impl From<Error> for Problem {
             Error::ShuttingDown => Self::new(Code::ShuttingDown),
             Error::Internal(cause) => Self::internal(cause),
             Error::NotLeader { .. } | Error::Superseded => Self::new(Code::NoLeader),
-            // Clients retry this code, which says that the request had no effect.
-            Error::OutdatedLookup => Self::with_detail(Code::NoLeader, error.to_string()),
             Error::OutcomeUnknown => Self::new(Code::OutcomeUnknown),
             Error::DryRun => Self::internal("a dry run was treated as an error".into()),
         }

@@ -376,6 +376,18 @@ impl<N: Node> Dispatcher<N> {
             }
             target = match retry.next(target, failure, Instant::now() >= request.deadline) {
                 RetryStep::Try(node) => Some(node),
+                // The leader has worked on the request until its deadline.
+                RetryStep::Fail(Error::NotLeader { .. })
+                    if failure == AttemptError::Unknown
+                        && Instant::now() >= request.deadline
+                        && leader(&mut watch) == target
+                        && self
+                            .node
+                            .leader_contact_age()
+                            .is_some_and(|age| age < self.options.leader_wait) =>
+                {
+                    return Err(Error::deadline_passed().into());
+                }
                 RetryStep::Fail(error) => return Err(error.into()),
                 RetryStep::AwaitSuccessor(former, wait) => {
                     await_successor(&mut watch, former, wait).await

@@ -3,6 +3,7 @@
 //! This generator is for ids and tokens. Key material comes from the HSM or from the `crypto`
 //! crate.
 
+use std::cell::RefCell;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -19,6 +20,13 @@ pub trait Clock: Debug + Send + Sync {
 /// A cryptographically secure source of random bytes.
 pub trait Entropy: Debug + Send + Sync {
     fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError>;
+
+    /// Returns an id that need not stay secret.
+    fn public_id(&self) -> Result<[u8; 16], EntropyError> {
+        let mut id = [0; 16];
+        self.fill(&mut id)?;
+        Ok(id)
+    }
 }
 
 #[derive(Clone, Debug, Error, PartialEq)]
@@ -67,7 +75,7 @@ impl Environment {
     }
 
     pub fn new_operation_id(&self) -> Result<OperationId, EntropyError> {
-        self.random_id().map(OperationId)
+        self.entropy.public_id().map(OperationId)
     }
 }
 
@@ -86,5 +94,22 @@ impl Entropy for System {
     #[expect(clippy::disallowed_methods, reason = "this is where a node gets randomness for ids")]
     fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError> {
         getrandom::fill(bytes).map_err(|error| EntropyError(error.to_string()))
+    }
+
+    /// Every request and every commit needs an id, so one system call fetches many.
+    fn public_id(&self) -> Result<[u8; 16], EntropyError> {
+        thread_local! {
+            static UNUSED_IDS: RefCell<Vec<[u8; 16]>> = const { RefCell::new(Vec::new()) };
+        }
+        UNUSED_IDS.with_borrow_mut(|ids| {
+            loop {
+                if let Some(id) = ids.pop() {
+                    return Ok(id);
+                }
+                let mut fresh = vec![[0; 16]; 32];
+                self.fill(fresh.as_flattened_mut())?;
+                *ids = fresh;
+            }
+        })
     }
 }

@@ -207,7 +207,6 @@ impl Error {
             | Self::NotLeader { .. }
             | Self::ShuttingDown
             | Self::Superseded
-            | Self::OutdatedLookup
             | Self::IssuerUnavailable
             | Self::OutcomeUnknown => return None,
             Self::Forbidden
@@ -233,7 +232,7 @@ impl Error {
             Self::UnsupportedForKey(_) => "unsupported_for_key",
             Self::IdempotencyKeyReused => "idempotency_key_reused",
             Self::Cryptographic | Self::TooFewSigners { .. } => "cryptographic_failure",
-            Self::RateLimited(_) => "rate_limited",
+            Self::RateLimited(_) | Self::OutdatedLookup => "rate_limited",
             Self::HsmUnavailable | Self::SigningTokenUnavailable(_) => "hsm_unavailable",
             Self::StorageFull => "storage_full",
             Self::Internal(_) => "internal",
@@ -301,7 +300,31 @@ impl Error {
 
     /// A stable word for the cause, where clients must tell apart errors that share a code.
     pub fn subcode(&self) -> Option<&'static str> {
-        (self.detail() == Some(&ErrorDetail::KeyGeneration)).then_some("key_generation")
+        match self.detail() {
+            Some(ErrorDetail::KeyGeneration) => Some("key_generation"),
+            Some(ErrorDetail::Overloaded) => Some("overloaded"),
+            Some(ErrorDetail::Conflict) => Some("conflict"),
+            Some(ErrorDetail::Deadline) => Some("deadline"),
+            _ => (*self == Self::OutdatedLookup).then_some("conflict"),
+        }
+    }
+
+    /// The error for a request that a node rejects because it could not finish it in time.
+    pub fn overloaded(cause: &str) -> Self {
+        Self::RateLimited(format!("{cause}: try again later").into())
+            .with_detail(ErrorDetail::Overloaded)
+    }
+
+    /// The error for a request that had no effect, and missed its deadline under a working leader.
+    pub fn deadline_passed() -> Self {
+        let message = "the request did not finish in time, because the leader or a disk is too \
+                       slow: try again later, or with a smaller batch";
+        Self::RateLimited(message.into()).with_detail(ErrorDetail::Deadline)
+    }
+
+    pub(crate) fn too_many_conflicts() -> Self {
+        let message = "the key or its access rules kept changing during the request: try again";
+        Self::RateLimited(message.into()).with_detail(ErrorDetail::Conflict)
     }
 
     /// Attaches structured data to this error. Does nothing if the variant has no [`ErrorMessage`].

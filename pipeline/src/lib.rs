@@ -19,6 +19,7 @@ mod audit;
 mod authn;
 mod authz;
 mod cache;
+mod cpu;
 mod environment;
 mod error;
 mod handles;
@@ -54,6 +55,7 @@ pub use authz::system_change::{
     CreateExpiringSystemKey, CreateSystemKey, ScheduledRotation, SystemChange,
 };
 pub use cache::key_policy;
+pub use cpu::{CpuQueues, StepRunner, spawn_blocking};
 pub use environment::{Clock, Entropy, EntropyError, Environment};
 pub use error::AcmeProblem;
 pub use error::Error;

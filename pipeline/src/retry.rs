@@ -13,7 +13,6 @@ use std::time::Duration;
 use tokio::sync::{RwLock, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::audit::committer::NOT_LEADER;
 use crate::metrics::SUPERSEDED;
 use crate::request::progress::Conflict;
 use crate::{CallerRequests, Error, RequestContext, RequestProgress};
@@ -51,8 +50,7 @@ impl ConflictRetry {
     }
 
     /// Whether to run the request again after it failed with `error`. If concurrent changes
-    /// conflict with it too often, the request fails with [`Error::NotLeader`], chosen because
-    /// forwarding nodes and clients retry that error.
+    /// conflict with it too often, the request fails with an error that clients retry.
     pub async fn should_retry(
         &mut self,
         requests: &CallerRequests,
@@ -80,7 +78,7 @@ impl ConflictRetry {
                 self.other_conflicts = 0;
                 self.change_conflicts += 1;
                 if self.change_conflicts == CHANGE_ATTEMPTS_MAX {
-                    return Err(NOT_LEADER);
+                    return Err(Error::too_many_conflicts());
                 }
                 if !progress.locks_rules && self.lease.as_ref().is_none_or(RulesLease::has_expired)
                 {
@@ -104,7 +102,7 @@ impl ConflictRetry {
             progress.is_counted = false;
             Ok(true)
         } else {
-            Err(NOT_LEADER)
+            Err(Error::too_many_conflicts())
         }
     }
 }
@@ -118,12 +116,12 @@ pub(crate) struct RulesLock(Arc<RwLock<()>>);
 impl RulesLock {
     pub(crate) async fn exclusive(&self, deadline: Instant) -> Result<RulesLease, Error> {
         let guard = timeout_at(deadline, Arc::clone(&self.0).write_owned()).await;
-        guard.map(RulesLease::new).map_err(|_| NOT_LEADER)
+        guard.map(RulesLease::new).map_err(|_| Error::deadline_passed())
     }
 
     async fn shared(&self, deadline: Instant) -> Result<RulesLease, Error> {
         let guard = timeout_at(deadline, Arc::clone(&self.0).read_owned()).await;
-        guard.map(RulesLease::new).map_err(|_| NOT_LEADER)
+        guard.map(RulesLease::new).map_err(|_| Error::deadline_passed())
     }
 }
 
@@ -170,11 +168,32 @@ mod tests {
         let exclusive = (false, false);
         for (conflict, error, locks_rules, attempts, last, mode) in [
             (None, Error::Forbidden, false, 1, Ok(false), unlocked),
-            (None, Error::Superseded, false, 8, Err(NOT_LEADER), exclusive),
-            (None, Error::Superseded, true, 8, Err(NOT_LEADER), unlocked),
-            (Some(OperationReadSet), Error::Superseded, false, 4, Err(NOT_LEADER), shared),
-            (Some(DenialOverturned), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
-            (Some(StaleInput), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
+            (None, Error::Superseded, false, 8, Err(Error::too_many_conflicts()), exclusive),
+            (None, Error::Superseded, true, 8, Err(Error::too_many_conflicts()), unlocked),
+            (
+                Some(OperationReadSet),
+                Error::Superseded,
+                false,
+                4,
+                Err(Error::too_many_conflicts()),
+                shared,
+            ),
+            (
+                Some(DenialOverturned),
+                Error::Superseded,
+                false,
+                4,
+                Err(Error::too_many_conflicts()),
+                unlocked,
+            ),
+            (
+                Some(StaleInput),
+                Error::Superseded,
+                false,
+                4,
+                Err(Error::too_many_conflicts()),
+                unlocked,
+            ),
         ] {
             let lock = RulesLock::default();
             let mut retry = ConflictRetry::default();

@@ -22,8 +22,8 @@ pub struct Problem {
     pub detail: Option<String>,
     /// The stable, machine-readable error code.
     pub code: Code,
-    /// A stable word that narrows down `code`. With `rate_limited`, `key_generation` means that an
-    /// RSA key is not ready yet.
+    /// A stable word that narrows down `code`. With `rate_limited`, it is `overloaded`, `deadline`,
+    /// `conflict` or `key_generation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subcode: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

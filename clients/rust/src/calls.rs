@@ -119,7 +119,10 @@ impl Client {
         let make_error = |description: String| {
             Err(Error::Protocol { address: path.to_owned(), what: description })
         };
-        match self.usage(path, &Input::Batch { batch }).await? {
+        // A node may work on a full batch of signatures for its whole request timeout.
+        let extra_time = std::time::Duration::from_millis(6 * items as u64);
+        let client = Self { attempt_timeout: self.attempt_timeout + extra_time, ..self.clone() };
+        match client.usage(path, &Input::Batch { batch }).await? {
             Answer::Batch { results } if results.len() == items => {
                 Ok(results.into_iter().map(Outcome::into).collect())
             }

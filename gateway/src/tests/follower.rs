@@ -51,9 +51,17 @@ async fn no_result_is_returned_without_a_leader() {
     for fault in [Fault::Dead, Fault::DropsResponses, Fault::Paused] {
         let cluster = cluster();
         cluster.inject_fault(2, fault);
+        cluster.set_leader_contact_age(None);
         let result = send(&cluster, 1, &Use {}).await;
         assert_eq!(result, Err(Error::NotLeader { leader: None }.into()), "{fault:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_sends_heartbeats_but_no_response_has_missed_the_deadline() {
+    let cluster = cluster();
+    cluster.inject_fault(2, Fault::Paused);
+    assert_eq!(send(&cluster, 1, &Use {}).await, Err(Error::deadline_passed().into()));
 }
 
 #[tokio::test]

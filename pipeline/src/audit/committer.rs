@@ -1,6 +1,7 @@
 //! Commits batches of audit records through Raft, and reports to each request whether the state
 //! machine accepted its record.
 
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
 use crate::{Environment, Error, LogTime};
 
-/// How long a request waits for its audit record to be committed. Without this timeout, a leader
-/// that is cut off from the quorum would keep its callers waiting forever.
+/// How long a request waits for its audit record before it checks that a quorum still responds. A
+/// leader that is cut off would otherwise keep its callers waiting.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for proposing a batch of audit records, which is effectively infinite. The leader
 /// must learn whether the batch was committed before it can audit a retry of any request in it.
@@ -63,6 +64,8 @@ pub(crate) struct AuditCommitter {
     queue: Mutex<BatchQueue<Waiter>>,
     completed: Notify,
     capacity: Semaphore,
+    /// The part of the capacity that is left to each credential. Credentials share these by hash.
+    shares: Vec<Semaphore>,
     clock_sync_started: Mutex<Option<Instant>>,
 }
 
@@ -82,16 +85,23 @@ impl AuditCommitter {
             queue,
             completed: Notify::new(),
             capacity: units,
+            shares: (0..=u8::MAX).map(|_| Semaphore::new(CAPACITY_UNITS / 2)).collect(),
             clock_sync_started: Mutex::default(),
         })
     }
 
     /// Reserves memory to hold an operation's result of `bytes` bytes until its audit record is
     /// committed. Call this before running the operation on the HSM.
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
+    pub(crate) fn reserve(
+        &self,
+        credential: &crate::Credential,
+        bytes: usize,
+    ) -> Result<[SemaphorePermit<'_>; 2], Error> {
         self.check_disk_space()?;
         let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
-        self.capacity.try_acquire_many(units).map_err(|_| queue_full())
+        let share = &self.shares[usize::from(credential.digest().to_le_bytes()[0])];
+        let own = share.try_acquire_many(units).map_err(|_| queue_full())?;
+        Ok([own, self.capacity.try_acquire_many(units).map_err(|_| queue_full())?])
     }
 
     /// Queues an audit record for commit in this Raft term, without waiting for the outcome.
@@ -124,9 +134,22 @@ impl AuditCommitter {
                 DeliveryGuard { committer: self, returns_result, receiver: result };
             (&mut undelivered.receiver).await.unwrap_or(Err(Error::OutcomeUnknown))
         };
-        timeout_at(deadline.min(Instant::now() + COMMIT_TIMEOUT), result)
-            .await
-            .unwrap_or(Err(Error::OutcomeUnknown))
+        self.while_leading(deadline, pin!(result)).await.unwrap_or(Err(Error::OutcomeUnknown))
+    }
+
+    /// Waits for a commit until the deadline, or until this node has lost its quorum.
+    async fn while_leading<T>(
+        &self,
+        deadline: Instant,
+        mut commit: Pin<&mut impl Future<Output = T>>,
+    ) -> Option<T> {
+        loop {
+            let end = deadline.min(Instant::now() + COMMIT_TIMEOUT);
+            let result = timeout_at(end, commit.as_mut()).await.ok();
+            if result.is_some() || end == deadline || !self.replica.holds_lease() {
+                return result;
+            }
+        }
     }
 
     /// Like [`Self::commit`] for each of `records`. Those of new operations share one lock, one timer
@@ -158,7 +181,6 @@ impl AuditCommitter {
             }
             Err(error) => return vec![Err(error); results.len()],
         }
-        let deadline = deadline.min(Instant::now() + COMMIT_TIMEOUT);
         for (at, result) in join_all(others).await {
             results[at] = result;
         }
@@ -170,7 +192,7 @@ impl AuditCommitter {
             }
         };
         // After a timeout, the remaining outcomes stay unknown.
-        let _ = timeout_at(deadline, receiving).await;
+        self.while_leading(deadline, pin!(receiving)).await;
         results
     }
 
@@ -456,7 +478,5 @@ fn disk_full() -> Error {
 }
 
 fn queue_full() -> Error {
-    Error::AuditDegraded(
-        "too many operations are waiting for their audit records: retry later".into(),
-    )
+    Error::overloaded("too many operations are waiting for their audit records")
 }

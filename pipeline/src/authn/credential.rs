@@ -1,6 +1,7 @@
 //! The credentials that a caller can present.
 
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use identity::Identity;
@@ -57,6 +58,30 @@ pub enum Credential {
 }
 
 impl Credential {
+    /// A number that is the same for all requests with this credential, for sharing capacity fairly.
+    pub(crate) fn digest(&self) -> u64 {
+        let hash = |value: &dyn Fn(&mut DefaultHasher)| {
+            let mut hasher = DefaultHasher::new();
+            value(&mut hasher);
+            hasher.finish()
+        };
+        match self {
+            Self::None => 0,
+            Self::Bearer { digest }
+            | Self::Jwt { digest, .. }
+            | Self::Secret { digest }
+            | Self::KmipCertificate { fingerprint: digest }
+            | Self::RegisteredCertificate { fingerprint: digest } => {
+                u64::from_le_bytes(std::array::from_fn(|at| digest[at]))
+            }
+            Self::Certificates { chain } => hash(&|hasher| chain.first().hash(hasher)),
+            Self::Signed(signed) => hash(&|hasher| signed.handle().hash(hasher)),
+            Self::AccessKey(handle) => hash(&|hasher| Some(*handle).hash(hasher)),
+            Self::AcmeBinding { id, .. } => hash(&|hasher| id.hash(hasher)),
+            Self::Reviewed { digests, .. } => hash(&|hasher| digests.hash(hasher)),
+        }
+    }
+
     /// Classifies a bearer credential as a JWT or an API token.
     pub fn bearer(text: &[u8]) -> Self {
         let digest = Sha256::digest(text).into();

@@ -13,6 +13,7 @@ pub use approval::{ApprovalTally, approval_not_found};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use identity::CredentialError;
 use model::{
@@ -32,9 +33,10 @@ use crate::cache::AuthorizationCache;
 use crate::metrics::{POLICY_ERRORS, POLICY_MISMATCHES};
 use crate::{Credential, EntityKind, Error, RequestContext};
 
-/// The most Cedar statements evaluated for one request. Evaluation blocks the state machine, so it
-/// must be bounded.
+/// The most Cedar statements evaluated for one request.
 const EVALUATED_MAX: u32 = 20_000;
+/// The approximate processor time of one such evaluation.
+const EVALUATION_COST: Duration = Duration::from_micros(3);
 /// The most policy ids listed in one audit leaf.
 const RECORDED_POLICIES_MAX: usize = 16;
 
@@ -68,6 +70,8 @@ struct CheckResults {
     last_permitted: Option<AllowedCheck>,
     /// Whether a denial is reported to the caller as another error.
     has_hidden_denial: bool,
+    /// A hash of the results of all permission checks, in order.
+    history: u64,
 }
 
 #[derive(Debug)]
@@ -351,10 +355,10 @@ impl<'a> AuthorizationContext<'a> {
         right: Right,
         context: Context<'_>,
     ) -> Result<(), Error> {
-        match self.evaluate(resource, right, context)? {
-            (true, _) => check_namespace(resource, right),
-            (false, _) => Err(Error::Forbidden),
-        }
+        let (is_allowed, _) = self.evaluate(resource, right, context)?;
+        let history = &mut self.checks.borrow_mut().history;
+        *history = history.wrapping_mul(1_000_003).wrapping_add(1 + u64::from(is_allowed));
+        if is_allowed { check_namespace(resource, right) } else { Err(Error::Forbidden) }
     }
 
     /// Returns whether roles, policies and grants allow `right`, and which request attributes the policies
@@ -369,6 +373,7 @@ impl<'a> AuthorizationContext<'a> {
         let mut mentions = AttributeSet::default();
         for caller in self.caller.with_ancestors() {
             let verdict = self.verdict(resource, caller, right, context);
+            self.view.cost.update(|cost| cost + EVALUATION_COST * verdict.evaluated);
             mentions = mentions | verdict.mentions;
             checks.add(&verdict)?;
             if !verdict.is_allowed {
@@ -469,6 +474,22 @@ impl<'a> AuthorizationContext<'a> {
             anchors: entries,
             valid_until: self.view.valid_until(),
         })
+    }
+}
+
+impl AuthorizationContext<'_> {
+    /// Adds the estimated processor time of some work, before that work starts. An error means that
+    /// the work must not start yet: the pipeline will run the read again, in a slot of its own.
+    pub fn add_cost(&self, cost: Duration) -> Result<(), Error> {
+        self.view.cost.update(|total| total + cost);
+        if self.view.cost.get() > self.view.cost_max { Err(Error::Superseded) } else { Ok(()) }
+    }
+
+    /// Returns a hash of the results of the permission checks, and the cost of the policies that
+    /// they evaluated.
+    pub(crate) fn check_summary(&self) -> (u64, Duration) {
+        let checks = self.checks.borrow();
+        (checks.history, EVALUATION_COST * checks.evaluated)
     }
 }
 

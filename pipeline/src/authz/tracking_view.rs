@@ -1,6 +1,7 @@
 //! A consistent view of the state that records what is read from it.
 
 use std::cell::{Cell, RefCell};
+use std::time::Duration;
 
 use model::{Key, KeyVersion, ReadSetEntry, ReadValidation, Record, Records, StateReadError, view};
 use model_types::{KeyId, Namespace, Time, Version};
@@ -27,6 +28,10 @@ pub(crate) struct TrackingView<'a> {
     pub(crate) has_pending_version: Cell<bool>,
     pub(crate) now: Time,
     valid_until: Cell<Option<Time>>,
+    /// The estimated processor time of the request so far.
+    pub(crate) cost: Cell<Duration>,
+    /// Above this cost, the request must be authorized again in a slot of its own.
+    pub(crate) cost_max: Duration,
 }
 
 impl<'a> TrackingView<'a> {
@@ -40,6 +45,8 @@ impl<'a> TrackingView<'a> {
             has_pending_version: Cell::new(false),
             now,
             valid_until: Cell::new(None),
+            cost: Cell::default(),
+            cost_max: Duration::MAX,
         }
     }
 

@@ -31,6 +31,12 @@ pub enum ErrorDetail {
     VersionTooOld,
     /// An RSA key is still being generated, or waits for its turn. A retry makes progress.
     KeyGeneration,
+    /// The node has more work than it can finish.
+    Overloaded,
+    /// Concurrent changes kept invalidating the request.
+    Conflict,
+    /// The request did not finish in time, although the cluster has a leader.
+    Deadline,
     /// The type of an ACME error. See [`Self::for_peer`] for its encoding.
     #[serde(skip)]
     Acme(AcmeProblem),

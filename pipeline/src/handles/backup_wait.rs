@@ -8,7 +8,6 @@ use model::{Change, Receipt, Records, StateReadError, view};
 use tokio::sync::{RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, timeout_at};
 
-use crate::audit::committer::NOT_LEADER;
 use crate::{ChangeResponse, Error, LocalState, SystemChanges};
 
 /// How long a change waits for a backup. Clients give up an attempt after five seconds.
@@ -110,6 +109,9 @@ impl SystemChanges {
         if !change.adds_material() {
             return Ok(None);
         }
-        timeout_at(deadline, self.new_material.read()).await.map(Some).map_err(|_| NOT_LEADER)
+        timeout_at(deadline, self.new_material.read())
+            .await
+            .map(Some)
+            .map_err(|_| Error::deadline_passed())
     }
 }

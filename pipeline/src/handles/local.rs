@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::{KekEpoch, Record, Records, StateReadError, view};
 use model_types::{Lineage, NodeId, NodeLabel, ServeOn, Time};
 use opaque_arc::OpaqueArc;
-use raft_store::{Replica, Subscriber, View};
+use raft_store::{BarrierError, Replica, Subscriber, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -15,7 +15,9 @@ use crate::audit::recent_operations::RecentOperations;
 use crate::{Environment, Error, NodeInfo};
 
 /// How long a leader waits for a quorum to confirm its leadership before a read.
-pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it waits in all if a quorum responds, but earlier entries are not applied yet.
+const SLOW_BARRIER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A follower that is more than this many log entries behind forwards its requests. A healthy one
 /// learns of commits a few milliseconds late, and so is a few dozen entries behind under load.
@@ -68,8 +70,8 @@ impl LocalState {
         self.0.replica.read(read)
     }
 
-    /// Returns the state for a long scan. Each read opens a new view, so that the state machine can run
-    /// in between.
+    /// Returns the state for a long scan. Each read opens a new view, because an open view keeps all values
+    /// that are overwritten meanwhile.
     pub fn brief_reads(&self) -> impl Records + use<> {
         BriefReads(self.clone())
     }
@@ -77,7 +79,23 @@ impl LocalState {
     /// Confirms with a quorum that this node leads, and returns a log index that covers every change
     /// acknowledged before the call.
     pub async fn barrier(&self) -> Result<u64, Error> {
-        Ok(self.0.replica.barrier(Instant::now() + BARRIER_TIMEOUT).await?)
+        self.barrier_until(Instant::now() + SLOW_BARRIER_TIMEOUT).await
+    }
+
+    /// Like [`Self::barrier`]. A leader that has lost its quorum fails early, so that the node that
+    /// forwarded the request has time to try another. One that only waits for a disk keeps waiting.
+    pub(super) async fn barrier_until(&self, deadline: Instant) -> Result<u64, Error> {
+        let replica = &self.0.replica;
+        loop {
+            match replica.barrier(deadline.min(Instant::now() + BARRIER_TIMEOUT)).await {
+                Err(BarrierError::Timeout) if replica.holds_lease() => {
+                    if Instant::now() >= deadline {
+                        return Err(Error::deadline_passed());
+                    }
+                }
+                result => return Ok(result?),
+            }
+        }
     }
 
     /// Waits until this node has applied the Raft log up to `index`.

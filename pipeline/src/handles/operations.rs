@@ -1,11 +1,14 @@
 //! Runs a cryptographic operation and withholds its result until its audit record is committed.
 
 use std::future::Future;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use merkle_log::Tag;
 use model::{CommitVerdict, IntendedOutcome, ReadSet};
-use model_types::{Scope, Time};
+use model_types::{Scope, Span, Time};
 use raft_store::View;
 use telemetry::stages::{self, Stage};
 
@@ -16,6 +19,7 @@ use crate::authz::permit::Authorization;
 use crate::authz::permit_kinds::PermitRules;
 use crate::authz::reader::{ReadResult, Reader};
 use crate::authz::tracking_view::{TrackingMode, TrackingView};
+use crate::cpu::{CpuSlot, blocking};
 use crate::request::progress::Conflict;
 use crate::{
     AuditRecorder, AuthorizationContext, Caller, Error, PendingResult, Permit, PermitKind,
@@ -25,6 +29,15 @@ use crate::{
 /// An audit record contains an HMAC of each distinct non-empty AAD value in a batch request, up to
 /// this many.
 const TAGS_MAX: usize = 64;
+
+/// An operation that costs more runs in a slot of its own. Moving it there costs a tenth of this.
+const CHEAP_COST_MAX: Duration = Duration::from_micros(300);
+/// The approximate processor time for each KiB of input.
+const KIB_COST: Duration = Duration::from_micros(1);
+/// An older authorization is repeated before the commit, because the state machine limits its age.
+const DECISION_RENEWAL_AGE: Span = Span(1_000);
+/// Every node validates each entry of a read set, so a request with more keeps its slot until then.
+const CHEAP_READ_SET_MAX: usize = 64;
 
 /// The properties of a cryptographic operation's input that are needed to authorize it, audit it
 /// and reserve memory for its result.
@@ -45,6 +58,19 @@ struct TentativeDecision {
     outcome: Result<(), Error>,
     has_pending_version: bool,
     has_hidden_denial: bool,
+    /// A hash of the results of the permission checks.
+    check_history: u64,
+    /// The estimated processor time of the whole operation.
+    cost: Duration,
+}
+
+/// What a decision needs besides the request and the state.
+struct DecisionInput<'a, 'r> {
+    rules: PermitRules,
+    aad: &'a [&'a [u8]],
+    read: Reader<'r>,
+    /// If the cost exceeds this, the decision is incomplete and only its cost is valid.
+    cost_max: Duration,
 }
 
 /// How an operation's audit record reaches the Raft log.
@@ -88,37 +114,48 @@ impl CryptoOperations {
         read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error> + Sync,
         compute: impl FnOnce(Permit<V>, F) -> C,
     ) -> Result<Vec<Result<T, Error>>, Error> {
-        let AuditRecorder { requests, committer, .. } = &self.recorder;
+        let AuditRecorder { local, requests, committer, .. } = &self.recorder;
+        let check = &mut |authz: &AuthorizationContext<'_>| read(authz).map(drop);
         let mut data = ReadResult::new();
         let read: Reader<'_> = &mut |authz| data.store(read(authz));
         if request.dry_run {
             requests.decide_after_barrier(V::RULES, request, &input.aad, read).await?;
             return Err(Error::DryRun);
         }
-        let (
-            route,
-            TentativeDecision { caller, scope, read_set, at, outcome, has_hidden_denial, .. },
-        ) = match request.progress.remote_committer.clone() {
-            None => {
-                let (term, decision) =
-                    self.decide_as_leader(V::RULES, request, &input.aad, read).await?;
-                (CommitRoute::Local(term), decision)
-            }
-            Some(leader) => {
-                let decision = self.decide_as_follower(V::RULES, request, &input.aad, read)?;
-                (CommitRoute::Remote(leader), decision)
-            }
-        };
-        let _reservation = committer.reserve(input.bytes)?;
+        let (route, decision, mut slot) = self.admit(V::RULES, request, &input, read).await?;
+        let TentativeDecision {
+            caller,
+            scope,
+            read_set,
+            at,
+            outcome,
+            has_hidden_denial,
+            check_history,
+            ..
+        } = decision;
+        let is_authorized = outcome.is_ok();
+        let has_large_read_set = read_set.anchors.len() > CHEAP_READ_SET_MAX;
+        let _reservation = committer.reserve(&request.credential, input.bytes)?;
         let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
         record.entry.decided_at = Some(at);
         let mut pending = match outcome {
             Ok(()) => {
                 let permit = Permit::new(Authorization::new(caller, scope, None));
-                compute(permit, data.into_value()).await
+                let mut computing = pin!(compute(permit, data.into_value()));
+                poll_fn(|context| in_slot(slot.as_ref(), || computing.as_mut().poll(context))).await
             }
             Err(error) => Err(error),
         };
+        if is_authorized && local.now() > at.plus(DECISION_RENEWAL_AGE) {
+            let input = DecisionInput {
+                rules: V::RULES,
+                aad: &input.aad,
+                read: check,
+                cost_max: Duration::MAX,
+            };
+            record.entry.decided_at = Some(self.renew(request, input, check_history).unwrap_or(at));
+        }
+        slot.take_if(|_| !has_large_read_set);
         record_outcome(&mut record, &mut pending, has_hidden_denial)?;
         self.tag_aad(&mut record, &input.aad);
         let (verdict, leaf) = match route {
@@ -147,17 +184,76 @@ impl CryptoOperations {
         result
     }
 
-    /// Authorizes an operation on the leader's state, and returns the decision with the Raft term.
-    async fn decide_as_leader(
+    /// Authorizes an operation. An expensive one first waits for a slot, or is rejected.
+    async fn admit(
         &self,
         rules: PermitRules,
         request: &mut RequestContext,
-        aad: &[&[u8]],
+        OperationInput { aad, bytes }: &OperationInput<'_>,
         read: Reader<'_>,
+    ) -> Result<(CommitRoute, TentativeDecision, Option<CpuSlot>), Error> {
+        let cpu = self.recorder.requests.cpu_queues();
+        let input_cost = KIB_COST * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
+        let cost_max = CHEAP_COST_MAX.saturating_sub(input_cost);
+        let mut input = DecisionInput { rules, aad, read, cost_max };
+        let mut slot = None;
+        if CpuSlot::is_held() {
+            input.cost_max = Duration::MAX;
+        } else if cpu.is_expensive_caller(request) {
+            // Even the estimate is expensive.
+            slot = Some(Box::pin(cpu.admit(request, CHEAP_COST_MAX)).await?);
+        }
+        loop {
+            let (route, decision) = {
+                let mut deciding = pin!(self.decide_for_route(request, &mut input));
+                poll_fn(|context| in_slot(slot.as_ref(), || deciding.as_mut().poll(context)))
+                    .await?
+            };
+            if decision.cost <= input.cost_max {
+                return Ok((route, decision, slot));
+            }
+            drop(slot);
+            slot = Some(Box::pin(cpu.admit(request, decision.cost + input_cost)).await?);
+            input.cost_max = Duration::MAX;
+        }
+    }
+
+    async fn decide_for_route(
+        &self,
+        request: &mut RequestContext,
+        input: &mut DecisionInput<'_, '_>,
+    ) -> Result<(CommitRoute, TentativeDecision), Error> {
+        Ok(match request.progress.remote_committer.clone() {
+            None => {
+                let (term, decision) = self.decide_as_leader(request, input).await?;
+                (CommitRoute::Local(term), decision)
+            }
+            Some(leader) => (CommitRoute::Remote(leader), self.decide_as_follower(request, input)?),
+        })
+    }
+
+    /// Authorizes an operation again, and returns the time if every check has the same result. The
+    /// state machine still validates the first read set, so only the time of day can have changed.
+    fn renew(
+        &self,
+        request: &mut RequestContext,
+        mut input: DecisionInput<'_, '_>,
+        check_history: u64,
+    ) -> Option<Time> {
+        let decide = |view: &View<'_>| self.decide(view, request, &mut input);
+        let decision = blocking(|| self.recorder.local.read(decide)).ok()?;
+        (decision.outcome.is_ok() && decision.check_history == check_history).then_some(decision.at)
+    }
+
+    /// Authorizes an operation on the leader's state, and returns the decision with the Raft term.
+    async fn decide_as_leader(
+        &self,
+        request: &mut RequestContext,
+        input: &mut DecisionInput<'_, '_>,
     ) -> Result<(u64, TentativeDecision), Error> {
         let AuditRecorder { local, requests, .. } = &self.recorder;
         let deadline = request.deadline;
-        let mut decide = |view: &View<'_>| self.decide(rules, view, request, aad, read);
+        let mut decide = |view: &View<'_>| self.decide(view, request, input);
         let (term, decision) = match local.replica().read_as_leader(&mut decide) {
             // Concurrent clients often create a key at its first use, and only one of them has
             // waited for its backup.
@@ -170,7 +266,7 @@ impl CryptoOperations {
             // Before rejecting the caller, confirm leadership with a read barrier and try again.
             // This node could be a deposed leader whose stale state lacks a newly created token.
             Some((_, Err(_))) | None => {
-                local.barrier().await?;
+                local.barrier_until(deadline).await?;
                 let (term, decision) = local.replica().read_as_leader(decide).ok_or(NOT_LEADER)?;
                 (term, decision?)
             }
@@ -181,7 +277,7 @@ impl CryptoOperations {
             // This caller is denied so often that the denial is only counted, not committed as an
             // audit record. That commit would have proved that the local state is current, so
             // authorize again after a Raft read barrier instead.
-            requests.decide_after_barrier(rules, request, aad, read).await?;
+            requests.decide_after_barrier(input.rules, request, input.aad, input.read).await?;
             request.progress.conflict = Some(Conflict::DenialOverturned);
             return Err(Error::Superseded);
         }
@@ -194,35 +290,32 @@ impl CryptoOperations {
     /// Authorizes an operation on a follower's state. Anything but a success is left to the leader.
     fn decide_as_follower(
         &self,
-        rules: PermitRules,
         request: &mut RequestContext,
-        aad: &[&[u8]],
-        read: Reader<'_>,
+        input: &mut DecisionInput<'_, '_>,
     ) -> Result<TentativeDecision, Error> {
-        let decision =
-            self.recorder.local.read(|view| self.decide(rules, view, request, aad, read));
+        let decision = self.recorder.local.read(|view| self.decide(view, request, input));
         // A verification skips pending versions, and the leader may have released one already.
-        decision
-            .ok()
-            .filter(|decision| decision.outcome.is_ok() && !decision.has_pending_version)
-            .ok_or(NOT_LEADER)
+        let is_usable = |decision: &TentativeDecision| {
+            decision.cost > input.cost_max
+                || (decision.outcome.is_ok() && !decision.has_pending_version)
+        };
+        decision.ok().filter(is_usable).ok_or(NOT_LEADER)
     }
 
     fn decide(
         &self,
-        rules: PermitRules,
         view: &View<'_>,
         request: &mut RequestContext,
-        aad: &[&[u8]],
-        read: Reader<'_>,
+        DecisionInput { rules, aad, read, cost_max }: &mut DecisionInput<'_, '_>,
     ) -> Result<TentativeDecision, Error> {
         let _stage = stages::enter(Stage::Authorization);
         let requests = &self.recorder.requests;
-        let tracking =
+        let mut tracking =
             TrackingView::new(view, TrackingMode::Operation, requests.decision_time(view)?);
+        tracking.cost_max = *cost_max;
         request.with_progress(|request, progress| {
             let mut authz = requests.authenticate(&tracking, request, progress)?;
-            let outcome = requests.authorize_and_read(rules, &mut authz, progress, aad, read);
+            let outcome = requests.authorize_and_read(*rules, &mut authz, progress, aad, *read);
             progress.approval.audit_details.clear();
             let outcome = outcome.and_then(|()| {
                 let subject = authz.take_approval_subject();
@@ -236,7 +329,13 @@ impl CryptoOperations {
             if outcome.is_ok() {
                 requests.notice_first_token(view, &caller);
             }
+            let (check_history, policy_cost) = authz.check_summary();
+            if policy_cost > CHEAP_COST_MAX {
+                requests.cpu_queues().note_expensive_caller(request);
+            }
             Ok(TentativeDecision {
+                check_history,
+                cost: tracking.cost.get(),
                 caller,
                 scope,
                 has_hidden_denial: authz.has_hidden_denial(),
@@ -307,4 +406,12 @@ fn record_outcome<T>(
         };
     }
     Ok(())
+}
+
+/// Runs one step of an operation: beside the runtime's workers if it has a slot, and otherwise on one.
+fn in_slot<T>(slot: Option<&CpuSlot>, step: impl FnOnce() -> T) -> T {
+    match slot {
+        Some(slot) => slot.run(step),
+        None => step(),
+    }
 }

@@ -75,6 +75,10 @@ impl AuditRecorder {
         kind: AuditKind,
         error: Option<&Error>,
     ) -> Result<(), Error> {
+        if error == Some(&Error::OutdatedLookup) {
+            // Authenticating the caller would otherwise fail for the same reason.
+            request.origin.hints.resolved_keys.clear();
+        }
         let (caller, read_set) = match request.progress.last_decision() {
             Some(decision) => decision,
             None => self.authenticate(request).await?,

@@ -13,9 +13,7 @@ use model_types::{Right, Time};
 use opaque_arc::OpaqueArc;
 use raft_store::View;
 use telemetry::stages::{self, Stage};
-use tokio::time::Instant;
 
-use super::local::BARRIER_TIMEOUT;
 use crate::audit::tagger::OptionalTagger;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck};
 use crate::authz::permit::Authorization;
@@ -48,9 +46,14 @@ pub(crate) struct SharedTables {
     observed_groups: ObservedGroups,
     pub(super) tags: OptionalTagger,
     pub(crate) rules_lock: RulesLock,
+    pub(super) cpu: crate::CpuQueues,
 }
 
 impl CallerRequests {
+    pub fn cpu_queues(&self) -> &crate::CpuQueues {
+        &self.shared.cpu
+    }
+
     /// Whether the local state accepts a credential. The state may be stale, so never grant access
     /// based on the result.
     pub fn recognizes(&self, credential: &Credential) -> bool {
@@ -178,7 +181,7 @@ impl CallerRequests {
             self.local.barrier().await?;
         }
         let value = self.read_authenticated_locally(request, read)?;
-        Ok(ReadResponse { value, index: self.local.replica().status().applied_index })
+        Ok(ReadResponse { value, index: self.local.replica().applied_index() })
     }
 
     /// Like [`Self::read_authenticated`], but without a Raft read barrier. Use this for further
@@ -233,10 +236,7 @@ impl CallerRequests {
         read: Reader<'_>,
     ) -> Result<(Authorization, u64), Error> {
         if !request.stale {
-            // Limit the wait for the read barrier. If this leader has lost its quorum, the node
-            // that forwarded the request needs time left to try another leader.
-            let deadline = request.deadline.min(Instant::now() + BARRIER_TIMEOUT);
-            self.local.replica().barrier(deadline).await?;
+            self.local.barrier_until(request.deadline).await?;
         }
         self.local.read(|view| Ok((self.decide_on(rules, view, request, aad, read)?, view.index())))
     }

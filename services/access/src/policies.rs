@@ -103,7 +103,7 @@ impl AccessService {
         if model::PolicyDocument::is_policy_id(id) {
             return Ok(Vec::new());
         }
-        let linting = tokio::task::spawn_blocking({
+        let linting = pipeline::spawn_blocking({
             let scope = scope.clone();
             let id = id.clone();
             let text = text.to_owned();
@@ -183,7 +183,7 @@ impl AccessService {
 }
 
 pub(crate) async fn validate_policy(scope: Scope, id: Name, text: String) -> Result<Policy, Error> {
-    let validating = tokio::task::spawn_blocking(move || {
+    let validating = pipeline::spawn_blocking(move || {
         policy::check(&scope, &text).map(|()| Policy::parse(scope, id, &text)).map_err(
             |diagnostics| {
                 Error::InvalidPolicy(

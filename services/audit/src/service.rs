@@ -153,7 +153,7 @@ impl AuditService {
         work: impl FnOnce(&AuditFiles) -> Result<T, LeafError> + Send + 'static,
     ) -> Result<T, Error> {
         let view = self.log_view.clone();
-        tokio::task::spawn_blocking(move || view.read_files(work))
+        pipeline::spawn_blocking(move || view.read_files(work))
             .await
             .map_err(|_| Error::ShuttingDown)?
     }

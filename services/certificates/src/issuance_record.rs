@@ -83,8 +83,7 @@ impl CertificateService {
         let Some((log, range)) = self.audit_log.clone().zip(range) else {
             return Ok(Issuance::Unknown);
         };
-        let searched =
-            tokio::task::spawn_blocking(move || search(&log, &range, serial, limit)).await;
+        let searched = pipeline::spawn_blocking(move || search(&log, &range, serial, limit)).await;
         searched.map_err(|error| Error::Internal(error.to_string()))?
     }
 }

@@ -115,7 +115,11 @@ impl TestCaller {
             loop {
                 let sent = client.send(request(&call, &body)).await;
                 let had_no_effect = match &sent {
-                    Ok(response) => response.status == 503,
+                    Ok(response) => {
+                        let subcode = response.problem().and_then(|problem| problem.subcode);
+                        response.status == 503
+                            || matches!(subcode.as_deref(), Some("conflict" | "deadline"))
+                    }
                     // Retry a request that was never sent. This happens when the node has closed
                     // the connection because it rejected the client certificate on an earlier
                     // request.

@@ -18,6 +18,7 @@ Options = Mapping[str, Option]
 
 IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED, TOO_MANY = 401, 429
+BATCH_ITEM_SECONDS = 0.006
 LOGIN = "/v1/auth/login"
 OPERATION = re.compile(r"/v1/(namespaces/[^/]+/)?(keys/.*|decrypt|random|hash)")
 OF_A_NAMESPACE = re.compile(
@@ -49,6 +50,8 @@ class Request:
     is_dry_run: bool = False
     is_repeated: bool = True
     """Whether it is sent again after an attempt without an answer."""
+    extra_seconds: float = 0.0
+    """How much longer than usual a node may work on it."""
 
     def __post_init__(self) -> None:
         # It follows the port of the address, and must not change it.
@@ -74,7 +77,8 @@ class Request:
     def batch(cls, path: str, items: list[bytes]) -> Self:
         """Many uses at once. The items are JSON already."""
         content = b'{"batch":[' + b",".join(items) + b"]}"
-        return cls("POST", path, content, headers={"Content-Type": "application/json"})
+        headers = {"Content-Type": "application/json"}
+        return cls("POST", path, content, headers=headers, extra_seconds=len(items) * BATCH_ITEM_SECONDS)
 
     @classmethod
     def change(

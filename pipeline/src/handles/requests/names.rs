@@ -30,7 +30,7 @@ impl CallerRequests {
         // A search reads every credential, so a caller who could see no result must not start one.
         if !names.is_empty() && self.read_authenticated_locally(request, may_search)? {
             let records = self.local.brief_reads();
-            let search = tokio::task::spawn_blocking(move || {
+            let search = crate::spawn_blocking(move || {
                 view::search_credentials(&records, &names.iter().map(String::as_str).collect())
             });
             found = search.await.map_err(|error| Error::Internal(error.to_string()))??;

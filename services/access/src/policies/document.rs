@@ -57,7 +57,7 @@ impl TranslatedPolicy {
         // The node that received the request may run a release that accepts more.
         let invalid = |error: InvalidKeyPolicy| Error::invalid_field("policy", error.to_string());
         let document = Document::parse(&self.document, kind, None).map_err(invalid)?;
-        let loading = tokio::task::spawn_blocking({
+        let loading = pipeline::spawn_blocking({
             let scope = scope.clone();
             let text = self.document.clone();
             move || KeyPolicy::load(&scope, &text, kind)
@@ -145,7 +145,7 @@ impl AccessService {
     /// in each Raft term. After that, only those with a problem are read again.
     pub async fn key_policy_warnings(&self) -> Result<Vec<String>, Error> {
         let access = self.clone();
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = pipeline::spawn_blocking(move || {
             let mut known = access.faulty_documents.lock().unwrap_or_else(PoisonError::into_inner);
             let term = access.local.watch_leader().borrow().map(|(term, _)| term);
             if term.is_some() && known.term != term {

@@ -166,7 +166,7 @@ class Caller:
         steps = search(
             self._addresses,
             first,
-            Limits(max(until - time.monotonic(), DEADLINE_MIN), self._limits.attempt),
+            Limits(max(until - time.monotonic(), DEADLINE_MIN), self._limits.attempt + request.extra_seconds),
             is_change=is_change,
             clock=time.monotonic,
             is_repeated=request.is_repeated,

@@ -159,8 +159,7 @@ impl KeyService {
     fn public_key_scan(&self) -> PublicKeyScan {
         let start = || {
             let records = self.local.brief_reads();
-            let task =
-                tokio::task::spawn_blocking(move || scan_public_keys(&records).map(Arc::new));
+            let task = pipeline::spawn_blocking(move || scan_public_keys(&records).map(Arc::new));
             task.map(|joined| joined.map_err(|error| Error::Internal(error.to_string()))?)
                 .boxed()
                 .shared()

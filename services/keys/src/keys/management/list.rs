@@ -61,7 +61,7 @@ impl KeyService {
     ) -> Result<(Vec<ListPosition>, KeyCounts), Error> {
         let keys = self.index.clone();
         let local = self.local.clone();
-        let found = tokio::task::spawn_blocking(move || keys.find(&local.brief_reads(), &query));
+        let found = pipeline::spawn_blocking(move || keys.find(&local.brief_reads(), &query));
         found.await.map_err(|error| Error::Internal(error.to_string()))?
     }
 }

@@ -52,7 +52,16 @@ impl KeyService {
         let wrapped = if request.dry_run || !key.may_generate_versions() {
             WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() }
         } else {
-            self.generate_next_version(&key, &epoch).await?
+            // Another change to the key can conflict with this one during the generation of an RSA
+            // key. The retry would then conflict too, unless it reuses the material.
+            let purpose = (key.id, key.latest(), epoch.epoch);
+            let saved = request.progress.take_saved_work::<(_, WrappedMaterial)>();
+            let wrapped = match saved.filter(|(saved_for, _)| purpose.eq(saved_for)) {
+                Some((_, wrapped)) => wrapped,
+                None => self.generate_next_version(&key, &epoch).await?,
+            };
+            request.progress.save_work((purpose, wrapped.clone()));
+            wrapped
         };
         let rotation = RotateKey { target: target(request, name), from: key.latest(), wrapped };
         match self.requests.propose(request, permit, AnyKeyChange(change(rotation))).await? {

@@ -68,13 +68,15 @@ impl KeyService {
             }
             check_export_limit(authz, &key, export)?;
             kdf.check().map_err(|error| Error::invalid_field("kdf", error.to_string()))?;
+            // PBKDF2 is slow on purpose.
+            authz.add_cost(std::time::Duration::from_millis(10))?;
             Ok(candidates)
         };
         let deadline = request.deadline;
         let compute = |permit: Permit<UseKeys>, candidates: CandidateVersions| async move {
             let key = self.key_access(permit, deadline).material(&candidates[0]).await?;
             let owned = kdf.clone();
-            let derived = tokio::task::spawn_blocking(move || owned.derive(key.stored())).await;
+            let derived = pipeline::spawn_blocking(move || owned.derive(key.stored())).await;
             let derived = derived.map_err(|error| Error::Internal(error.to_string()))?;
             let mut pending = PendingResult::with_capacity(1);
             pending.push(derived.map_err(internal), None, Some(candidates[0].id()), kdf.bytes);

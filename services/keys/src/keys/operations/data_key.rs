@@ -92,6 +92,7 @@ impl KeyService {
                     "a derived key cannot encrypt a data key pair".into(),
                 ));
             }
+            authz.add_cost(super::cost::of_generation(algorithm))?;
             VersionFinder::new(authz).find(
                 &key,
                 KeyUse::MakeDataKey,

@@ -15,12 +15,16 @@ use wrapping::KeyBinding;
 use super::select_versions::{UsableVersion, needs_material};
 use crate::keys::KeyService;
 
+const WORK_BETWEEN_CHECKS: u32 = 1_024;
+
 /// Unwraps keys for one request. Creating it consumes a `Permit`, which proves that the request was
 /// authorized. Each key version is unwrapped only once, however many batch items use it.
 pub(crate) struct KeyAccess<'a> {
     keys: &'a KeyService,
     deadline: Instant,
     unwrapped_keys: BTreeMap<(KeyId, Version), Result<Arc<Key>, Error>>,
+    /// The work since the deadline was checked, in symmetric operations.
+    work: u32,
 }
 
 impl KeyService {
@@ -30,7 +34,7 @@ impl KeyService {
         deadline: Instant,
     ) -> KeyAccess<'_> {
         permit.spend();
-        KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }
+        KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new(), work: 0 }
     }
 
     /// Returns a CA's key without a permit. Use it only for a result that a commit releases.
@@ -68,13 +72,13 @@ impl KeyService {
         if key.purpose != Purpose::CertificateAuthority {
             return Err(Error::Internal("the key does not belong to a CA".into()));
         }
-        let access = KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() };
+        let access = KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new(), work: 0 };
         Ok((access, UsableVersion::new(key, stored)?))
     }
 }
 
 impl KeyAccess<'_> {
-    /// Fails after the request's deadline, so that a long batch stops using the HSM and the CPU.
+    /// Fails after the request's deadline, so that a long batch stops using the HSM.
     fn check_deadline(&self) -> Result<(), Error> {
         if Instant::now() < self.deadline { Ok(()) } else { Err(Error::HsmUnavailable) }
     }
@@ -101,16 +105,17 @@ impl KeyAccess<'_> {
     }
 
     async fn unwrapped(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
-        // Yield before every asymmetric operation. Otherwise a batch could block the thread for
-        // seconds.
-        let is_costly = usable.key.algorithm.has_public_key();
-        if is_costly {
+        // A long batch must notice its deadline and a cancellation. Reading the clock for every
+        // symmetric operation would be too slow.
+        self.work += if usable.key.algorithm.has_public_key() { 64 } else { 1 };
+        if self.work >= WORK_BETWEEN_CHECKS {
+            self.work = 0;
             tokio::task::yield_now().await;
+            if Instant::now() >= self.deadline {
+                return Err(Error::deadline_passed());
+            }
         }
         if let Some(cached) = self.unwrapped_keys.get(&usable.id()) {
-            if is_costly {
-                self.check_deadline()?;
-            }
             return cached.clone();
         }
         let key = self.cached_or_unwrapped(usable).await;

@@ -217,7 +217,7 @@ impl KeyAccess<'_> {
     }
 
     /// Tries the candidate key versions until one succeeds, and otherwise returns the newest
-    /// version's result. The outer error is an HSM failure, which fails the whole request.
+    /// version's result. The outer error is an HSM failure or a missed deadline, which fails the whole request.
     pub(crate) async fn run<'f>(
         &mut self,
         item: &dyn OperationItem,
@@ -230,7 +230,11 @@ impl KeyAccess<'_> {
             } else {
                 self.material(usable).await.and_then(|key| item.run(usable, &key))
             };
-            if let Err(error @ (Error::HsmUnavailable | Error::SigningTokenUnavailable(_))) = output
+            if let Err(
+                error @ (Error::HsmUnavailable
+                | Error::SigningTokenUnavailable(_)
+                | Error::RateLimited(_)),
+            ) = output
             {
                 return Err(error);
             }

@@ -11,6 +11,7 @@ use model_types::limits::TRIED_VERSIONS_MAX;
 use model_types::{KeyId, KeyUse, Operation, Right, State, StateRule, Time, Version};
 use pipeline::{AuthorizationContext, EntityKind, Error, ErrorDetail, RequestContext};
 
+use super::cost;
 use super::restrictions;
 
 /// A key version, still wrapped, that the current request is allowed to use.
@@ -78,17 +79,20 @@ impl VersionSelector {
 pub(crate) type CandidateVersions = Arc<[UsableVersion]>;
 
 type LookupKey = (KeyId, KeyUse, VersionSelector);
+type PermissionKey = (LookupKey, Right, Vec<u8>);
 
 /// Looks up usable key versions and checks the caller's permission for each. Lookups are cached,
 /// because the items of a batch usually need the same version.
 pub(crate) struct VersionFinder<'a> {
     pub(crate) authz: &'a AuthorizationContext<'a>,
     cache: RefCell<BTreeMap<LookupKey, Result<CandidateVersions, Error>>>,
+    /// The versions of a lookup that the caller may use with a permission and an `aad`.
+    permitted: RefCell<BTreeMap<PermissionKey, Result<CandidateVersions, Error>>>,
 }
 
 impl<'a> VersionFinder<'a> {
     pub(crate) fn new(authz: &'a AuthorizationContext<'a>) -> Self {
-        Self { authz, cache: RefCell::default() }
+        Self { authz, cache: RefCell::default(), permitted: RefCell::default() }
     }
 
     pub(crate) fn find(
@@ -98,6 +102,15 @@ impl<'a> VersionFinder<'a> {
         selector: VersionSelector,
         (right, aad): (Right, &[u8]),
     ) -> Result<CandidateVersions, Error> {
+        let tried = if selector.tries_all && selector.version.is_none() {
+            key.latest().0.saturating_sub(key.decrypt_from().0).min(TRIED_VERSIONS_MAX) + 1
+        } else {
+            1
+        };
+        // A token signs for a linked key, which costs this node nothing but waiting.
+        if !key.traits.is_linked() || key_use == KeyUse::Verify {
+            self.authz.add_cost(cost::of_item(key.algorithm, key_use) * tried)?;
+        }
         let permit = |version| self.authz.require_key_use(right, key, version, aad);
         // Check the permission even if the lookup fails, so that only authorized callers learn the
         // key's state.
@@ -107,13 +120,23 @@ impl<'a> VersionFinder<'a> {
         if let [only] = &*candidates {
             return permit(only.version).map(|()| candidates);
         }
-        let permitted: CandidateVersions =
-            candidates.iter().filter(|it| permit(it.version).is_ok()).cloned().collect();
-        if permitted.is_empty() {
-            permit(candidates[0].version).and(Err(Error::Forbidden))
-        } else {
-            Ok(permitted)
-        }
+        let filter = || {
+            let permitted: CandidateVersions = candidates
+                .iter()
+                .filter(|usable| permit(usable.version).is_ok())
+                .cloned()
+                .collect();
+            if permitted.is_empty() {
+                permit(candidates[0].version).and(Err(Error::Forbidden))
+            } else if permitted.len() == candidates.len() {
+                Ok(Arc::clone(&candidates))
+            } else {
+                Ok(permitted)
+            }
+        };
+        // Otherwise a batch would cost its items times the key's versions.
+        let question = ((key.id, key_use, selector), right, aad.to_vec());
+        self.permitted.borrow_mut().entry(question).or_insert_with(filter).clone()
     }
 
     /// Fails if the key or its primary version does not allow the operation.
