@@ -50,10 +50,18 @@ impl<'de> Deserializer<'de> for &mut Sampler {
         deserialize_str visit_borrowed_str STRINGS;
         deserialize_string visit_borrowed_str STRINGS;
         deserialize_bytes visit_borrowed_bytes BYTES;
-        deserialize_byte_buf visit_borrowed_bytes BYTES;
     }
 
     serde::forward_to_deserialize_any! { identifier ignored_any }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        // We use `serde_bytes` only to read a `Vec<u8>` faster, which is still written as a sequence.
+        if type_name::<V>().starts_with("serde_bytes::") {
+            self.deserialize_seq(visitor)
+        } else {
+            self.deserialize_bytes(visitor)
+        }
+    }
 
     fn is_human_readable(&self) -> bool {
         false

@@ -25,7 +25,7 @@ pub(crate) const SECRET_KEY_PREFIX: &str = "access-key-";
 const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 /// The part of an access key's id that its AWS name encodes, and by which it is stored.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 pub struct AccessKeyHandle([u8; 10]);
 
 /// A credential whose holder signs each request with a shared secret.

@@ -22,6 +22,7 @@ const DERIVATION_FORMAT: u16 = 5;
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct WrappedMaterial {
     pub epoch: Epoch,
+    #[serde(deserialize_with = "serde_bytes::deserialize")]
     pub blob: Vec<u8>,
 }
 

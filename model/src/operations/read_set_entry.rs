@@ -32,11 +32,12 @@ pub enum ReadSetEntry {
     },
     /// No record had this storage key when the request was authorized, and none may have it at
     /// commit.
-    Absent(Vec<u8>),
+    Absent(#[serde(deserialize_with = "serde_bytes::deserialize")] Vec<u8>),
     /// An access control record, such as a namespace, must have the same revision at commit as when
     /// the request was authorized. The revision is the record's first field, and also changes when
     /// related role bindings or policies do.
     Revised {
+        #[serde(deserialize_with = "serde_bytes::deserialize")]
         record: Vec<u8>,
         revision: Revision,
     },

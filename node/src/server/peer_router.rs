@@ -133,10 +133,13 @@ impl Service for PeerRouter {
         channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        if channel == Channel::Raft {
+            return match self.raft() {
+                Ok(raft) => raft.call(from, channel, request),
+                Err(rejection) => Box::pin(std::future::ready(Err(rejection))),
+            };
+        }
         Box::pin(async move {
-            if channel == Channel::Raft {
-                return self.raft()?.call(from, channel, request).await;
-            }
             // Catch panics in the request handler. Otherwise a request that triggers one would shut
             // down this node, and then every node that it is retried on.
             let reply = pin!(self.route(from, channel, request));
