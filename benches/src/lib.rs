@@ -13,7 +13,6 @@ pub mod chart;
 pub mod child;
 pub mod cluster;
 pub mod cpu;
-pub mod cpu_quota;
 pub mod etcd;
 pub mod generated_keys;
 pub mod load;

@@ -34,6 +34,20 @@ fn against_previous_reports_its_figures() {
 }
 
 #[test]
+fn overload_reports_its_figures() {
+    let figures = [
+        "beside all kinds: quiet p99 ratio",
+        "signatures at four times the capacity: share of the capacity",
+    ];
+    assert_reports(&mut benchmark("overload"), &figures);
+}
+
+#[test]
+fn slow_failover_reports_its_figures() {
+    assert_reports(&mut benchmark("slow-failover"), &["syncs of 1000 ms: seconds"]);
+}
+
+#[test]
 fn kmip_reports_its_figures() {
     assert_reports(&mut benchmark("kmip"), &["Get/s, ratio", "Locate by name: ms"]);
 }

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -24,9 +25,6 @@ pub enum DiskFault {
     /// Only `fdatasync` fails. In the sled database this hits the syncs that Strongroom adds but
     /// not sled's own, which use other system calls.
     FdatasyncFails,
-    /// Every sync call takes 50 ms longer, or as long as the process's `BAD_DISK_SLOW_MS` says.
-    #[serde(skip)]
-    SyncIsSlow,
     /// Writes and truncations fail with ENOSPC.
     NoSpace,
     /// Writes and truncations fail with EIO.
@@ -42,7 +40,6 @@ impl DiskFault {
         match self {
             Self::SyncFails | Self::DirectorySyncFails => "eio-sync",
             Self::FdatasyncFails => "eio-fdatasync",
-            Self::SyncIsSlow => "slow-sync",
             Self::NoSpace => "enospc",
             Self::WriteFails => "eio-write",
             Self::RenameFails => "eio-rename",
@@ -58,6 +55,7 @@ pub struct BadDisk {
 }
 
 const CONTROL_BYTES: u64 = 4096;
+const DELAY_OFFSET: u64 = 32;
 const PATTERN_OFFSET: u64 = 64;
 
 impl BadDisk {
@@ -86,6 +84,11 @@ impl BadDisk {
         // file, so write the path pattern first.
         self.write(PATTERN_OFFSET, &format!("*/replica/@({}){files}", folders.join("|")))?;
         self.write(0, fault.as_str())
+    }
+
+    /// Makes every sync take `delay` longer, whatever other fault is active.
+    pub fn slow_down(&self, delay: Duration) -> io::Result<()> {
+        self.write(DELAY_OFFSET, &delay.as_millis().to_string())
     }
 
     pub fn heal(&self) -> io::Result<()> {

@@ -11,6 +11,7 @@ pub(super) enum Resource {
     /// A node's process, with the disk and the HSM that it needs in order to start.
     Process(usize),
     Clock(usize),
+    DiskSpeed(usize),
     Bucket,
     /// The right to destroy a node's data. Raft cannot survive the loss of a majority's data, so
     /// each loss is repaired before the next.

@@ -3,6 +3,7 @@
 mod corruption;
 mod disk;
 mod expectations;
+mod load;
 mod maintenance;
 mod network;
 mod process;
@@ -18,13 +19,12 @@ use super::RunError;
 use super::nemesis::{FaultNodes, OuterFaults, run_fault};
 use super::node::ManagedNode;
 use super::state::RunState;
-use crate::bad_disk::DiskFault;
 use crate::bucket::BucketFault;
 use crate::dev_cluster::Signal;
 use crate::proxy::{Delivery, Link};
 use crate::random::Random;
 use crate::report::{FaultCategory, FaultRecord};
-use crate::scenario::fault::{DataFiles, FaultKind};
+use crate::scenario::fault::FaultKind;
 use crate::scenario::schedule::ScheduledFault;
 
 /// How long a fault waits for a restarted node before it releases the node anyway.
@@ -69,6 +69,7 @@ impl<'a> Injection<'a> {
         let log_offsets: Vec<_> = self.nodes().map(ManagedNode::log_len).collect();
         let peer_counters = self.read_peer_counters().await;
         let arbiter_terms = self.read_arbiter_terms().await;
+        let term = self.read_term().await;
         self.record.nodes = self.targets.to_vec();
         let leader = self.run.leader().filter(|it| self.targets.contains(it));
         self.record.hit_leader = leader.is_some();
@@ -81,6 +82,7 @@ impl<'a> Injection<'a> {
         };
         self.run.print(&format!("{}{role}", self.title()));
         self.inject().await?;
+        self.expect_term(term).await;
         self.expect_peer_counters_above(&peer_counters).await?;
         self.expect_log(&log_offsets)?;
         self.expect_leader_to_return().await?;
@@ -103,9 +105,11 @@ impl<'a> Injection<'a> {
             FaultKind::Resets {} => self.reset_connections().await,
             FaultKind::PowerLoss {} => self.cut_power().await?,
             FaultKind::FullDisk { free_mib } => self.fill_disks(free_mib).await?,
-            FaultKind::SlowDisk {} => {
-                self.fail_disks(DiskFault::SyncIsSlow, DataFiles::All).await?;
+            FaultKind::SlowDisk { delay } => {
+                self.slow_down_disks(Duration::from_millis(delay.0)).await?;
             }
+            FaultKind::CpuQuota { percent } => self.limit_cpu(percent).await?,
+            FaultKind::GreedyTenant {} => self.run_greedy_tenant().await?,
             FaultKind::DiskError { error, files } => self.fail_disks(error, files).await?,
             FaultKind::Corruption { damage, files, start_isolated } => {
                 self.corrupt(damage, files, start_isolated).await?;
@@ -140,6 +144,8 @@ impl<'a> Injection<'a> {
         match self.scheduled.fault.peers {
             Some(_) => outer.has_link_fault = true,
             None if self.record.category == FaultCategory::Bucket => {}
+            // A node with a slow disk still takes part in everything.
+            None if matches!(self.scheduled.fault.kind, FaultKind::SlowDisk { .. }) => {}
             None => outer.targets.extend(self.targets),
         }
         for fault in &self.scheduled.fault.during {

@@ -181,6 +181,7 @@ fn resources(kind: FaultKind, nodes: &[usize]) -> Vec<Resource> {
         return each(Resource::Process).chain([Resource::DataLoss]).collect();
     }
     match kind.category() {
+        _ if matches!(kind, FaultKind::SlowDisk { .. }) => each(Resource::DiskSpeed).collect(),
         FaultCategory::Bucket => vec![Resource::Bucket],
         FaultCategory::Clock => each(Resource::Clock).collect(),
         FaultCategory::Process | FaultCategory::Disk | FaultCategory::Hsm => {

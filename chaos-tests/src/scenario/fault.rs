@@ -72,7 +72,14 @@ pub enum FaultKind {
     FullDisk {
         free_mib: u32,
     },
-    SlowDisk {},
+    SlowDisk {
+        #[serde(default = "default_sync_delay")]
+        delay: Span,
+    },
+    CpuQuota {
+        percent: u8,
+    },
+    GreedyTenant {},
     DiskError {
         error: DiskFault,
         files: DataFiles,
@@ -105,6 +112,10 @@ pub enum FaultKind {
     RotateKek {},
     Snapshot {},
     Upgrade {},
+}
+
+fn default_sync_delay() -> Span {
+    Span(50)
 }
 
 /// Which messages a partition blocks.
@@ -176,6 +187,8 @@ pub struct Expectations {
     pub detected: bool,
     /// Whether a node other than the targets must become leader.
     pub new_leader: bool,
+    /// Whether the Raft term must stay the same.
+    pub no_election: bool,
     /// Whether the fault counts only if it makes the arbiter lead.
     pub arbiter_leads: bool,
     /// Whether the leadership must return to the preferred zone after the fault is healed.
@@ -233,7 +246,9 @@ impl FaultKind {
             Self::Resets {} => ("resets", Network),
             Self::PowerLoss {} => ("power_loss", Disk),
             Self::FullDisk { .. } => ("full_disk", Disk),
-            Self::SlowDisk {} => ("slow_disk", Disk),
+            Self::SlowDisk { .. } => ("slow_disk", Disk),
+            Self::CpuQuota { .. } => ("cpu_quota", Process),
+            Self::GreedyTenant {} => ("greedy_tenant", Process),
             Self::DiskError { .. } => ("disk_error", Disk),
             Self::Corruption { .. } => ("corruption", Disk),
             Self::DiskLoss {} => ("disk_loss", Disk),
@@ -257,14 +272,20 @@ impl FaultKind {
     /// A short phrase with the fault's name and options, for the report and the terminal.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other faults have no options")]
     pub fn description(self) -> String {
-        let name = self.name().replace('_', " ").replace("hsm", "HSM").replace("kek", "KEK");
+        let name = self
+            .name()
+            .replace('_', " ")
+            .replace("hsm", "HSM")
+            .replace("kek", "KEK")
+            .replace("cpu", "CPU");
         let options = match self {
             Self::Kill { during_startup: true } => "again during startup".into(),
             Self::Partition { shape } => words(shape),
             Self::Delay { round_trip: delay }
+            | Self::SlowDisk { delay }
             | Self::SlowHsm { delay }
             | Self::SlowBucket { delay } => delay.to_string(),
-            Self::PacketLoss { percent } => format!("{percent}%"),
+            Self::PacketLoss { percent } | Self::CpuQuota { percent } => format!("{percent}%"),
             Self::FullDisk { free_mib } => format!("{free_mib} MiB free"),
             Self::DiskError { error, files } => format!("{}: {}", words(files), words(error)),
             Self::Corruption { damage, files, .. } => {
@@ -309,7 +330,7 @@ impl FaultKind {
 
     /// What the user must provide before the fault can run.
     pub fn requirement(self) -> Option<&'static str> {
-        if self.needs_loop_device() {
+        if self.needs_loop_device() || matches!(self, Self::CpuQuota { .. }) {
             Some("root")
         } else if self.needs_softhsm() {
             Some("SoftHSM 2")
@@ -338,7 +359,10 @@ impl FaultKind {
     /// Whether the fault relies on a library that `LD_PRELOAD` loads into the nodes.
     pub fn needs_preload(self) -> bool {
         self.category() == FaultCategory::Network
-            || matches!(self, Self::SlowDisk {} | Self::DiskError { .. } | Self::ClockJump { .. })
+            || matches!(
+                self,
+                Self::SlowDisk { .. } | Self::DiskError { .. } | Self::ClockJump { .. }
+            )
     }
 }
 

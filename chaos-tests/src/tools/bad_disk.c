@@ -1,7 +1,8 @@
 /* A disk that fails when it is told to, put before the C library by LD_PRELOAD.
  *
  * BAD_DISK names a file of 4 KiB that is mapped and read at each call, so that a fault begins and
- * ends at once: a word for what happens at 0, and at 64 the pattern (as of a shell) of the paths to
+ * ends at once: a word for what happens at 0, the milliseconds that each sync
+ * takes longer at 32, and at 64 the pattern (as of a shell) of the paths to
  * which it happens. For each time it happened a line with the path is added to the file BAD_DISK
  * with ".hits" after its name.
  *
@@ -20,7 +21,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum { CONTROL_BYTES = 4096, PATTERN_AT = 64, SLOW_SYNC_US = 50000 };
+enum { CONTROL_BYTES = 4096, DELAY_AT = 32, PATTERN_AT = 64 };
 
 static const volatile char *control;
 static char hits[PATH_MAX];
@@ -68,10 +69,8 @@ static int hit_file(int file) {
 /* 0 to go on, -1 to fail with errno set. */
 static int sync_fault(int file) {
     if (told("eio-sync") && hit_file(file)) return errno = EIO, -1;
-    if (told("slow-sync") && hit_file(file)) {
-        const char *delay_ms = getenv("BAD_DISK_SLOW_MS");
-        usleep(delay_ms ? 1000 * atoi(delay_ms) : SLOW_SYNC_US);
-    }
+    int delay_ms = control ? atoi((const char *)control + DELAY_AT) : 0;
+    if (delay_ms) usleep(1000 * delay_ms);
     return 0;
 }
 

@@ -3,16 +3,19 @@
 //! of a KEK rotation.
 //!
 //! `BENCH_PREVIOUS` names a binary of 0.5.0 with the same Cargo profile. A second cluster of that
-//! release shows the noise. Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS` and
-//! `REWRAP_KEYS`. With seven rounds or more, a missed threshold fails the run.
+//! release shows the noise. Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS`,
+//! `BENCH_KEYS` and `REWRAP_KEYS`. With seven rounds or more, a missed threshold fails the run.
 
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use benches::cluster::{computing_nodes, env_or, target};
-use benches::load::{Pacing, RoundResult, Workload};
-use benches::report::{Spread, median_ms, micros_per_request, report_thresholds, server_cpu_us};
+use benches::load::{Pacing, Request, RoundResult, Workload};
+use benches::report::{
+    Spread, median_ms, micros_per_request, rate, report_thresholds, server_cpu_us,
+};
 use benches::rotation;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
 use serde_json::{Value, json};
@@ -28,7 +31,11 @@ struct Case {
     serve_on: ServeOn,
     pacing: Pacing,
     callers: usize,
+    /// Whether the callers use `BENCH_KEYS` keys instead of one.
+    uses_many_keys: bool,
     figure: fn(&RoundResult) -> f64,
+    /// The ratio to reach. Without one, the figure must not be worse than the noise explains.
+    target: Option<f64>,
 }
 
 const ONE_CALLER: Case = Case {
@@ -36,15 +43,26 @@ const ONE_CALLER: Case = Case {
     serve_on: ServeOn::Leader,
     pacing: Pacing::Closed,
     callers: 1,
+    uses_many_keys: false,
     figure: median_ms,
+    target: None,
 };
-const CASES: [Case; 5] = [
-    ONE_CALLER,
+const CASES: [Case; 6] = [
+    Case { target: Some(0.7), ..ONE_CALLER },
     Case { name: "steady 200/s, median ms", pacing: Pacing::Open(200), callers: 32, ..ONE_CALLER },
     Case {
         name: "64 callers, CPU us on all nodes",
         callers: 64,
         figure: server_cpu_us,
+        target: Some(0.7),
+        ..ONE_CALLER
+    },
+    Case {
+        name: "64 callers and many keys, us between responses",
+        callers: 64,
+        uses_many_keys: true,
+        figure: |round| 1e6 / rate(round),
+        target: Some(1.0 / 1.3),
         ..ONE_CALLER
     },
     Case {
@@ -73,6 +91,10 @@ pub(crate) async fn main() -> ExitCode {
     for program in [previous.clone(), previous.clone(), binary()] {
         let cluster = DevCluster::bootstrap_with(program, &ClusterOptions::three_nodes()).await;
         let _: Value = target(&cluster).post_json("/v1/keys", &json!({"name": "k"})).await;
+        let target = target(&cluster);
+        let create =
+            |key| Request::json(&target.token, "/v1/keys", &json!({"name": format!("k{key}")}));
+        target.send_all(many_keys(), create).await;
         clusters.push(cluster);
     }
     let mut thresholds = Vec::new();
@@ -92,7 +114,10 @@ pub(crate) async fn main() -> ExitCode {
             [control, new].map(|rounds| Spread::from_ratios(rounds, old, case.figure));
         println!("FIGURE {}: before, now = {before:.2}, {after:.2}", case.name);
         println!("FIGURE {}: ratio, control = {}, {}", case.name, ratio.format(2), noise.format(2));
-        thresholds.push((case.name, ratio.median <= noise.max.max(noise.min.recip())));
+        thresholds.push((
+            case.name,
+            ratio.median <= case.target.unwrap_or(noise.max.max(noise.min.recip())),
+        ));
     }
     drop(clusters);
     for (name, hsm) in
@@ -104,10 +129,26 @@ pub(crate) async fn main() -> ExitCode {
     report_thresholds(&thresholds, rounds >= FULL_SIZE_ROUNDS)
 }
 
+fn many_keys() -> usize {
+    env_or("BENCH_KEYS", 100)
+}
+
 async fn measure(cluster: &DevCluster, case: &Case) -> RoundResult {
     let target = computing_nodes(cluster, case.serve_on).await;
-    let load =
-        Workload::same(&target, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
+    let body = json!({"plaintext": Bytes64(vec![7; 64])});
+    let mut load = Workload::same(&target, "/v1/keys/k/encrypt", &body);
+    if case.uses_many_keys {
+        let keys = many_keys();
+        let encrypt =
+            |key| Request::json(&target.token, &format!("/v1/keys/k{key}/encrypt"), &body);
+        target.send_all(keys, encrypt).await;
+        let requests: Vec<_> = (0..keys).map(encrypt).collect();
+        let sent = AtomicUsize::new(0);
+        // The stride keeps consecutive requests apart in the state.
+        load = Workload::new(move |_| {
+            requests[sent.fetch_add(1, Ordering::Relaxed) * 7_919 % keys].clone()
+        });
+    }
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
     target.drive(&load, case.pacing, case.callers, duration).await
 }

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use benches::cluster::{computing_nodes, env_or, target};
-use benches::cpu_quota::CpuQuota;
 use benches::load::{Pacing, RoundResult, Workload};
 use benches::report::{Spread, micros_per_request, rate, report_thresholds};
+use chaos_tests::cpu_quota::CpuQuota;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use serde_json::{Value, json};
 use wire::{Bytes64, ServeOn};

@@ -21,11 +21,13 @@ mod large_state;
 mod latency;
 mod linked_signing;
 mod many_keys;
+mod overload;
 mod past_access;
 mod pkcs11;
 mod protocol_cost;
 mod rewrap_rate;
 mod sites;
+mod slow_failover;
 mod unwrap_rate;
 mod xks_handover;
 
@@ -53,11 +55,13 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("latency", latency::main),
     ("linked-signing", linked_signing::main),
     ("many-keys", many_keys::main),
+    ("overload", overload::main),
     ("past_access", past_access::main),
     ("pkcs11", pkcs11::main),
     ("protocol-cost", protocol_cost::main),
     ("rewrap-rate", || exit_code(rewrap_rate::main)),
     ("sites", || exit_code(sites::main)),
+    ("slow-failover", slow_failover::main),
     ("unwrap-rate", || exit_code(unwrap_rate::main)),
     ("xks-handover", xks_handover::main),
 ];

@@ -39,6 +39,12 @@ impl Injection<'_> {
         self.start_targets().await
     }
 
+    pub(super) async fn slow_down_disks(&mut self, delay: Duration) -> Result<(), RunError> {
+        self.nodes().try_for_each(|node| node.disk_faults.slow_down(delay))?;
+        self.hold().await;
+        Ok(self.nodes().try_for_each(|node| node.disk_faults.slow_down(Duration::ZERO))?)
+    }
+
     pub(super) async fn fail_disks(
         &mut self,
         fault: DiskFault,
@@ -50,7 +56,7 @@ impl Injection<'_> {
             self.hold().await;
         }
         self.nodes().try_for_each(|node| node.disk_faults.heal())?;
-        if fault != DiskFault::SyncIsSlow && self.scheduled.fault.expect.exits != Some(false) {
+        if self.scheduled.fault.expect.exits != Some(false) {
             self.observe_exits();
             // A node may still be shutting down after the error, so finish that first.
             for node in self.nodes() {

@@ -166,6 +166,24 @@ impl Injection<'_> {
         }
     }
 
+    /// Returns the Raft term, if it must stay the same and the cluster reports it.
+    pub(super) async fn read_term(&self) -> Option<u64> {
+        if !self.scheduled.fault.expect.no_election {
+            return None;
+        }
+        self.run.cluster.client.cluster().await.ok().map(|status| status.term)
+    }
+
+    pub(super) async fn expect_term(&self, before: Option<u64>) {
+        if self.scheduled.fault.expect.no_election {
+            let after = self.read_term().await;
+            let differs = before.is_none() || after != before;
+            self.record_expectation(
+                differs.then(|| format!("the term went from {before:?} to {after:?}")),
+            );
+        }
+    }
+
     pub(super) fn expect_no_exit(&self) {
         if self.scheduled.fault.expect.exits == Some(false) {
             let exited = self.nodes().find(|node| !node.is_running());

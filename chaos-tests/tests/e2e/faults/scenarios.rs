@@ -48,6 +48,7 @@ scenarios!(
     failing_disk,
     flaky_network,
     full_bucket,
+    greedy_tenant,
     hsm_faults,
     kek_rotation,
     leader_kill,
@@ -66,6 +67,7 @@ scenarios!(
     site_links,
     site_loss,
     slow_bucket,
+    slow_disks,
     snapshot_catch_up,
     total_loss,
     write_contention,
@@ -104,7 +106,7 @@ fn flaky_network_with_followers_computing() {
 mod as_root {
     use chaos_tests::requirements::tool;
 
-    scenarios!(full_disk, power_loss);
+    scenarios!(cpu_quota, full_disk, power_loss);
 
     /// The soak's load and its `min_rate` are sized for optimized servers, so this test runs the
     /// binary that `cargo xtask dist` builds.

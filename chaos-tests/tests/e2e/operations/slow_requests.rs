@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use chaos_tests::aws::AwsCaller;
-use chaos_tests::bad_disk::{BadDisk, DiskFault};
+use chaos_tests::bad_disk::BadDisk;
 use chaos_tests::collector::{Collector, Span};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork, reserve_address};
 use chaos_tests::proxy::Link;
@@ -102,7 +102,6 @@ async fn a_slow_disk_softhsm_or_link_and_a_paused_leader_are_named() {
         *preloaded = format!("{} {}", preloaded.display(), library.display()).into();
         let (name, control) = disks.variable();
         environment.push((name.into(), control.into()));
-        environment.push(("BAD_DISK_SLOW_MS".into(), "400".into()));
         // The delays must not cause an election.
         let sections = format!(
             "[raft]\nheartbeat = '500ms'\nelection_min = '1500ms'\nelection_max = '2s'\n\
@@ -133,11 +132,11 @@ async fn a_slow_disk_softhsm_or_link_and_a_paused_leader_are_named() {
     proxy.heal();
     cluster.await_caught_up().await;
 
-    disks.fail(DiskFault::SyncIsSlow, &["log"]).unwrap();
+    disks.slow_down(Duration::from_millis(400)).unwrap();
     assert_eq!(encrypt().await, "disk");
     let create = slowest_stage(&cluster, &collector, "POST /v1/keys", json!({"name": "other"}));
     assert_eq!(create.await, "disk");
-    disks.heal().unwrap();
+    disks.slow_down(Duration::ZERO).unwrap();
 
     cluster.pause(LEADER);
     assert_eq!(encrypt().await, "leader_wait");

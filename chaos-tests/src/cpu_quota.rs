@@ -28,7 +28,7 @@ impl CpuQuota {
             (is_v2 || controllers.split(',').any(|name| name == "cpu")).then(|| root.join(path))
         });
         let origin = origin.ok_or_else(|| io::Error::other("the process has no CPU controller"))?;
-        let group = root.join(format!("strongroom-bench-{process}"));
+        let group = root.join(format!("strongroom-quota-{process}"));
         fs::create_dir(&group)?;
         let quota = Self { group, process, origin };
         let write = |file: &str, value: String| fs::write(quota.group.join(file), value);
