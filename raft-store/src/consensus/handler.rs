@@ -204,7 +204,7 @@ impl RaftHandler {
             None => None,
         };
         let committed = index_of(append.leader_commit.as_ref());
-        self.contact.record_message(from, committed);
+        self.contact.record_message(from, append.vote.leader_id().term, committed);
         self.promises.record_vote(from, &append.vote);
         self.promises.record_committed(from, append.leader_commit);
         self.readiness.record_commit(committed);

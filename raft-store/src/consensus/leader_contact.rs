@@ -21,6 +21,8 @@ pub(crate) struct LeaderContact(Mutex<ContactTimes>);
 struct ContactTimes {
     /// The sender and arrival time of the last message from a leader.
     message: Option<(NodeId, Instant)>,
+    /// The term of that message.
+    term: u64,
     /// The commit index in that message.
     committed: Option<u64>,
     /// The last time this node knew of a live leader.
@@ -29,14 +31,22 @@ struct ContactTimes {
 
 impl LeaderContact {
     /// Records that a message has just arrived from leader `from`, with this commit index.
-    pub(crate) fn record_message(&self, from: NodeId, committed: u64) {
+    pub(crate) fn record_message(&self, from: NodeId, term: u64, committed: u64) {
         let mut times = self.times();
+        times.term = term;
         (times.message, times.committed) = (Some((from, Instant::now())), Some(committed));
     }
 
     /// Returns when the last message from a leader arrived, if `leader` sent it.
     pub(crate) fn last_message_from(&self, leader: u64) -> Option<Instant> {
         self.times().message.filter(|(from, _)| from.0 == leader).map(|(_, at)| at)
+    }
+
+    /// Returns the sender of the last message and its term, if that is after `term`.
+    pub(crate) fn leader_after(&self, term: u64, age_max: Duration) -> Option<(u64, NodeId)> {
+        let times = self.times();
+        let (from, at) = times.message?;
+        (times.term > term && at.elapsed() < age_max).then_some((times.term, from))
     }
 
     /// Returns the commit index in the last message from a leader.

@@ -54,8 +54,14 @@ impl LeaderWatch {
                 }
                 let silence = self.contact.time_since_contact(&metrics);
                 let silence = silence.unwrap_or(Duration::MAX).min(reported.1.elapsed());
-                let live_leader = leader.filter(|_| silence < self.contact_timeout);
-                (live_leader, silence, metrics.running_state.clone())
+                // Raft reports a new term only once it is on disk. Until then, requests can be forwarded.
+                let newer = self.contact.leader_after(metrics.current_term, self.contact_timeout);
+                let live_leader = newer.or(leader.filter(|_| silence < self.contact_timeout));
+                (
+                    live_leader,
+                    if newer.is_some() { Duration::ZERO } else { silence },
+                    metrics.running_state.clone(),
+                )
             };
             if let Err(error) = running {
                 if !matches!(error, openraft::errors::Fatal::Stopped) {

@@ -20,7 +20,7 @@ const SYNC_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct RoundTrips {
     members: Mutex<BTreeMap<u64, FastestHeartbeats>>,
-    syncs: Mutex<BTreeMap<u64, wal::SyncTimes>>,
+    syncs: Mutex<BTreeMap<u64, Duration>>,
     /// The round trip to a distant quorum in microseconds, or 0.
     quorum: AtomicU64,
 }
@@ -43,15 +43,15 @@ impl RoundTrips {
     pub(crate) fn record_append(&self, member: u64, time: Duration) {
         let network = self.members().get(&member).map_or_default(|fastest| fastest.current);
         let sync_time = time.saturating_sub(network).min(SYNC_TIME_MAX);
-        self.syncs().entry(member).or_default().record(sync_time);
+        self.syncs().insert(member, sync_time);
     }
 
-    /// Returns how long a member's syncs took when this node last led, or zero if it never has.
+    /// Returns how long a member's latest sync for this leader took, or zero if it never led.
     pub(crate) fn sync_time(&self, member: u64) -> Duration {
-        self.syncs().get(&member).map_or_default(wal::SyncTimes::estimate)
+        self.syncs().get(&member).copied().unwrap_or_default()
     }
 
-    fn syncs(&self) -> MutexGuard<'_, BTreeMap<u64, wal::SyncTimes>> {
+    fn syncs(&self) -> MutexGuard<'_, BTreeMap<u64, Duration>> {
         self.syncs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

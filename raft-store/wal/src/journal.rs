@@ -58,7 +58,7 @@ pub(crate) struct Journal {
     /// file that tells recovery how far the log is durable.
     marked: (u64, u64),
     synced_at: Instant,
-    pub(crate) sync_times: crate::SyncTimes,
+    pub(crate) sync_times: crate::sync_times::SyncTimes,
     was_busy: bool,
     must_write_marker: bool,
     must_recycle: bool,
@@ -90,7 +90,7 @@ impl Journal {
             synced: end,
             marked: (sequence, end),
             synced_at: Instant::now(),
-            sync_times: crate::SyncTimes::default(),
+            sync_times: crate::sync_times::SyncTimes::default(),
             was_busy: false,
             must_write_marker: false,
             must_recycle: false,

@@ -47,5 +47,4 @@ pub use error::{OpenError, ReadError, WriteError};
 pub use exhaustion::is_resource_exhausted;
 pub use files::{DataFile, Files, RealFiles};
 pub use log::Log;
-pub use sync_times::SyncTimes;
 pub use writer::WriteCallback;

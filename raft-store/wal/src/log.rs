@@ -287,7 +287,7 @@ impl Log {
             waiters: Vec::new(),
             stopped: None,
             stats: journal.stats(),
-            sync_times: crate::SyncTimes::default(),
+            sync_times: crate::sync_times::SyncTimes::default(),
             busy_since: None,
         };
         let shared = Arc::new(WriterShared::new(

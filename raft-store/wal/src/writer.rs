@@ -44,7 +44,7 @@ pub(crate) struct WriterState {
     /// Set once the log is closed or has failed. Further writes get this error.
     pub(crate) stopped: Option<WriteError>,
     pub(crate) stats: Stats,
-    pub(crate) sync_times: crate::SyncTimes,
+    pub(crate) sync_times: crate::sync_times::SyncTimes,
     /// When the writer began its present work.
     pub(crate) busy_since: Option<Instant>,
 }

@@ -41,6 +41,7 @@ impl Leadership {
         let replica = &self.handles.replica;
         let mut slow_since = None;
         let mut slower_since = None;
+        let mut last_index = 0;
         loop {
             pipeline::next_poll(POLL_INTERVAL).await;
             let own = replica.sync_time(self.handles.local.node_id());
@@ -49,15 +50,19 @@ impl Leadership {
             let is_slow = slow_since.is_some_and(|since| now - since >= GRACE_PERIOD);
             let problem = is_slow.then(|| {
                 format!(
-                    "each sync of the data directory's disk takes more than {} ms, which delays \
-                     requests and elections: give this node a faster disk, or more processor time if it is throttled",
-                    rounded_down(own).as_millis()
+                    "each sync of the data directory's disk takes {} ms or more, which delays \
+                     requests and elections: give this node a faster disk, or more processor time if \
+                     it is throttled",
+                    SLOW_SYNC_TIME.as_millis()
                 )
             });
             condition.warnings().report(WarningKind::SlowDisk, problem.map_or(Ok(()), Err));
 
-            let is_slower =
-                slow_since.is_some() && self.is_leader() && self.is_slower_than_quorum(own);
+            let status = slow_since.map(|_| replica.status());
+            let is_slower = status.is_some_and(|status| {
+                let sent_index = std::mem::replace(&mut last_index, status.last_log_index);
+                self.is_leader() && self.is_slower_than_quorum(own, &status, sent_index)
+            });
             slower_since = is_slower.then(|| slower_since.unwrap_or(now));
             if slower_since.take_if(|since| since.elapsed() >= GRACE_PERIOD).is_some() {
                 tracing::warn!(?own, "this leader's disk is much slower than those of a quorum");
@@ -72,22 +77,26 @@ impl Leadership {
         }
     }
 
-    fn is_slower_than_quorum(&self, own: Duration) -> bool {
+    /// A voter that has not stored `sent_index` yet may have become as slow as this node.
+    fn is_slower_than_quorum(
+        &self,
+        own: Duration,
+        status: &raft_store::ReplicaStatus,
+        sent_index: u64,
+    ) -> bool {
         let replica = &self.handles.replica;
-        let own_id = self.handles.local.node_id();
-        replica.status().voters.iter().all(|voters| {
-            let others =
-                voters.iter().filter(|voter| **voter != own_id && replica.is_responding(**voter));
-            let others: Vec<_> = others.map(|voter| replica.sync_time(*voter)).collect();
+        let keeps_up = |voter: &&NodeId| {
+            let matched = status.replication.as_ref().and_then(|all| all.get(voter));
+            **voter != self.handles.local.node_id()
+                && replica.is_responding(**voter)
+                && matched >= Some(&sent_index)
+        };
+        status.voters.iter().all(|voters| {
+            let others: Vec<_> =
+                voters.iter().filter(keeps_up).map(|voter| replica.sync_time(*voter)).collect();
             has_faster_quorum(own, &others, voters.len())
         })
     }
-}
-
-/// Rounds to a power of two times the limit, so that the warning is not logged again for each sync.
-fn rounded_down(sync_time: Duration) -> Duration {
-    let factor = sync_time.as_millis() / SLOW_SYNC_TIME.as_millis();
-    SLOW_SYNC_TIME * (1 << factor.max(1).ilog2().min(16))
 }
 
 #[test]
