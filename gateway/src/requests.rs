@@ -33,6 +33,7 @@ mod policies;
 mod raw;
 pub(crate) mod recovery;
 pub(crate) mod registry;
+mod scheduling;
 pub(crate) mod sealing;
 mod signing;
 mod tagged_keys;

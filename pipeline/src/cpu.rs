@@ -22,13 +22,38 @@ use crate::{Error, RequestContext};
 
 /// The estimate for one step of a request whose cost is unknown.
 const STEP_ESTIMATE: Duration = Duration::from_millis(1);
-/// How long a caller counts as one whose policies are expensive to evaluate.
-const EXPENSIVE_CALLER_TIME: Duration = Duration::from_secs(60);
+/// A job of this length needs a processor of its own. Many at once would all miss their deadlines.
+const LONG_JOB: Duration = Duration::from_secs(1);
+/// A job of this length needs two, because they may be two threads of one core.
+const VERY_LONG_JOB: Duration = Duration::from_millis(2_500);
+
+/// The two kinds have separate queues, so that no administrative request waits behind a long batch.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+enum WorkKind {
+    Operation,
+    Step,
+}
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum QueueOwner {
-    Credential(u64),
-    Namespace(Namespace),
+    Credential(u64, WorkKind),
+    Namespace(Namespace, WorkKind),
+}
+
+/// The queues that a job passes, in this order.
+#[derive(Clone, Debug)]
+struct JobQueues {
+    credential: QueueOwner,
+    namespace: Option<QueueOwner>,
+}
+
+impl JobQueues {
+    fn new(request: &RequestContext, kind: WorkKind) -> Self {
+        Self {
+            credential: QueueOwner::Credential(request.credential.digest(), kind),
+            namespace: Some(QueueOwner::Namespace(request.namespace.clone(), kind)),
+        }
+    }
 }
 
 /// The queues of one node.
@@ -37,8 +62,8 @@ pub struct CpuQueues {
     processors: u32,
     /// Only the queues that have work.
     queues: Arc<Mutex<HashMap<QueueOwner, Queue>>>,
-    /// When each credential last needed many policy evaluations for one operation.
-    expensive_callers: Mutex<HashMap<u64, Instant>>,
+    /// One permit for each processor. Only long jobs of any caller take these.
+    long_jobs: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -78,7 +103,7 @@ struct QueueEntry {
 /// The right to run one job. Drop it as soon as the job is done.
 #[derive(Clone, Debug)]
 pub(crate) struct CpuSlot {
-    _entries: Arc<[QueueEntry; 2]>,
+    _held: Arc<(QueueEntry, Option<QueueEntry>, Option<OwnedSemaphorePermit>)>,
 }
 
 tokio::task_local! {
@@ -118,7 +143,8 @@ impl Default for CpuQueues {
 
 impl CpuQueues {
     fn new(processors: u32) -> Self {
-        Self { processors, queues: Arc::default(), expensive_callers: Mutex::default() }
+        let long_jobs = Arc::new(Semaphore::new(processors as usize));
+        Self { processors, queues: Arc::default(), long_jobs }
     }
 
     /// Waits for a slot. Fails at once if the job could not finish in time behind the others.
@@ -127,25 +153,51 @@ impl CpuQueues {
         request: &RequestContext,
         estimate: Duration,
     ) -> Result<CpuSlot, Error> {
-        self.acquire(owners(request), estimate, Some(request.deadline)).await
+        self.acquire(JobQueues::new(request, WorkKind::Operation), estimate, Some(request.deadline))
+            .await
     }
 
     /// Runs each step of a request in a slot, and holds none while the request waits. Only the first
     /// step can be rejected, because later ones may follow a change.
     pub fn run_steps<'a>(&'a self, request: &RequestContext) -> StepRunner<'a> {
-        StepRunner { queues: self, owners: owners(request), deadline: request.deadline }
+        StepRunner {
+            queues: self,
+            owners: JobQueues::new(request, WorkKind::Step),
+            deadline: request.deadline,
+        }
     }
 
     async fn acquire(
         &self,
-        owners: [QueueOwner; 2],
+        owners: JobQueues,
         estimate: Duration,
         deadline: Option<Instant>,
     ) -> Result<CpuSlot, Error> {
-        let [credential, namespace] = owners;
-        let credential = self.enter(credential, estimate, deadline).await?;
-        let namespace = self.enter(namespace, estimate, deadline).await?;
-        Ok(CpuSlot { _entries: Arc::new([credential, namespace]) })
+        let credential = self.enter(owners.credential, estimate, deadline).await?;
+        let namespace = match owners.namespace {
+            Some(owner) => Some(self.enter(owner, estimate, deadline).await?),
+            None => None,
+        };
+        let processors = match deadline.filter(|_| estimate >= LONG_JOB) {
+            Some(deadline) => Some(self.take_processors(estimate, deadline).await?),
+            None => None,
+        };
+        Ok(CpuSlot { _held: Arc::new((credential, namespace, processors)) })
+    }
+
+    /// Waits in the order of arrival. A namespace has only a few jobs here, so none can starve another.
+    async fn take_processors(
+        &self,
+        estimate: Duration,
+        deadline: Instant,
+    ) -> Result<OwnedSemaphorePermit, Error> {
+        let count = if estimate >= VERY_LONG_JOB { self.processors.min(2) } else { 1 };
+        let latest = deadline.checked_sub(estimate * 3 / 2).unwrap_or(deadline);
+        let permit =
+            timeout_at(latest, Arc::clone(&self.long_jobs).acquire_many_owned(count)).await;
+        permit.ok().and_then(Result::ok).ok_or_else(|| {
+            Error::overloaded("this node's processors are busy with other long requests")
+        })
     }
 
     async fn enter(
@@ -156,8 +208,8 @@ impl CpuQueues {
     ) -> Result<QueueEntry, Error> {
         let busy = || {
             Error::overloaded(match owner {
-                QueueOwner::Credential(_) => "this credential has too much expensive work waiting",
-                QueueOwner::Namespace(_) => "this namespace has too much expensive work waiting",
+                QueueOwner::Credential(..) => "this credential has too much expensive work waiting",
+                QueueOwner::Namespace(..) => "this namespace has too much expensive work waiting",
             })
         };
         let slots = {
@@ -191,23 +243,9 @@ impl CpuQueues {
 
     /// One credential can use every processor, but leaves a slot to the others in its namespace.
     fn new_queue(&self, owner: &QueueOwner) -> Queue {
-        let slots = self.processors + u32::from(matches!(owner, QueueOwner::Namespace(_)));
+        let slots = self.processors + u32::from(matches!(owner, QueueOwner::Namespace(..)));
         let load = QueueLoad { slots, jobs: 0, backlog: Duration::ZERO, slowdown: 1.0 };
         Queue { slots: Arc::new(Semaphore::new(slots as usize)), load }
-    }
-
-    pub(crate) fn note_expensive_caller(&self, request: &RequestContext) {
-        let mut callers = lock(&self.expensive_callers);
-        callers.retain(|_, at| at.elapsed() < EXPENSIVE_CALLER_TIME);
-        callers.insert(request.credential.digest(), Instant::now());
-    }
-
-    pub(crate) fn is_expensive_caller(&self, request: &RequestContext) -> bool {
-        let callers = lock(&self.expensive_callers);
-        !callers.is_empty()
-            && callers
-                .get(&request.credential.digest())
-                .is_some_and(|at| at.elapsed() < EXPENSIVE_CALLER_TIME)
     }
 }
 
@@ -231,11 +269,18 @@ impl Drop for QueueEntry {
 #[derive(Debug)]
 pub struct StepRunner<'a> {
     queues: &'a CpuQueues,
-    owners: [QueueOwner; 2],
+    owners: JobQueues,
     deadline: Instant,
 }
 
 impl StepRunner<'_> {
+    /// Lets the request wait only behind those of its own credential.
+    #[must_use]
+    pub fn outside_namespace_queue(mut self) -> Self {
+        self.owners.namespace = None;
+        self
+    }
+
     pub async fn run<T>(
         self,
         mut work: Pin<&mut (dyn Future<Output = Result<T, Error>> + Send + '_)>,
@@ -280,13 +325,6 @@ fn blocking_dyn(work: &mut dyn FnMut()) {
     }
 }
 
-fn owners(request: &RequestContext) -> [QueueOwner; 2] {
-    [
-        QueueOwner::Credential(request.credential.digest()),
-        QueueOwner::Namespace(request.namespace.clone()),
-    ]
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -301,19 +339,36 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn caller(credential: u64, namespace: &str) -> [QueueOwner; 2] {
-        [
-            QueueOwner::Credential(credential),
-            QueueOwner::Namespace(Namespace::new(namespace).unwrap()),
-        ]
+    fn caller(credential: u64, namespace: &str) -> JobQueues {
+        let namespace = Namespace::new(namespace).unwrap();
+        JobQueues {
+            credential: QueueOwner::Credential(credential, WorkKind::Operation),
+            namespace: Some(QueueOwner::Namespace(namespace, WorkKind::Operation)),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_jobs_of_all_namespaces_take_turns_on_the_processors() {
+        let queues = CpuQueues::new(2);
+        let started = Instant::now();
+        let job = async |number: u64, millis| {
+            let estimate = Duration::from_millis(millis);
+            let owners = caller(number, &format!("n{number}"));
+            let slot = queues.acquire(owners, estimate, Some(started + 10 * SECOND)).await;
+            let start = slot.is_ok().then(|| started.elapsed().as_secs());
+            tokio::time::sleep(estimate).await;
+            start
+        };
+        let starts = tokio::join!(biased; job(1, 5_000), job(2, 5_000), job(3, 1_000), job(4, 1_000), job(5, 900));
+        assert_eq!(starts, (Some(0), None, Some(5), Some(5), Some(0)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_caller_queues_only_what_can_finish_and_leaves_room_for_others() {
         let queues = CpuQueues::new(2);
-        let deadline = Some(Instant::now() + 10 * SECOND);
+        let deadline = Some(Instant::now() + SECOND);
         let job =
-            |owners, seconds: u32| Box::pin(queues.acquire(owners, seconds * SECOND, deadline));
+            |owners, tenths: u32| Box::pin(queues.acquire(owners, tenths * SECOND / 10, deadline));
         // A free slot takes a job of any size.
         let first = job(caller(1, "a"), 3).await.unwrap();
         let second = job(caller(1, "a"), 3).await.unwrap();

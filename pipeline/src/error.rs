@@ -317,7 +317,7 @@ impl Error {
 
     /// The error for a request that had no effect, and missed its deadline under a working leader.
     pub fn deadline_passed() -> Self {
-        let message = "the request did not finish in time, because the leader or a disk is too \
+        let message = "the request did not finish in time, because the leader is busy or a disk is \
                        slow: try again later, or with a smaller batch";
         Self::RateLimited(message.into()).with_detail(ErrorDetail::Deadline)
     }

@@ -1,11 +1,12 @@
 //! Passes a request to the service that handles it, retries it if it conflicts with a concurrent
 //! change, and then writes its audit record.
 
-use model_types::{Action, RequestKind};
+use model_types::Action;
 use pipeline::{ConflictRetry, Error, RequestAttributes, RequestContext};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::scheduling::Scheduling;
 use crate::erased::{DynRequest, ErasedResponse};
 use crate::forwarding::encoding::{Encoded, encode_with};
 use crate::metadata::Credential;
@@ -64,11 +65,15 @@ pub(crate) fn execute<'a>(
                 let encoded = encode_with(&|encoder| request.encode(encoder));
                 context.progress.approval.request_digest = Some(digest(context, &encoded));
             }
-            let mut result = if needs_cpu_slot(request.action(), context.dry_run) {
-                let runner = services.requests.cpu_queues().run_steps(context);
-                Box::pin(runner.run(request.handle(services, context).as_mut())).await
-            } else {
-                request.handle(services, context).await
+            let mut result = match Scheduling::of(request.action(), context.dry_run) {
+                Scheduling::Immediate => request.handle(services, context).await,
+                queued @ (Scheduling::CredentialQueue | Scheduling::BothQueues) => {
+                    let mut runner = services.requests.cpu_queues().run_steps(context);
+                    if queued == Scheduling::CredentialQueue {
+                        runner = runner.outside_namespace_queue();
+                    }
+                    Box::pin(runner.run(request.handle(services, context).as_mut())).await
+                }
             };
             if let Some(demand) = context.progress.approval.demand.take()
                 && matches!(result, Err(Error::ApprovalRequired(None)))
@@ -89,30 +94,6 @@ pub(crate) fn execute<'a>(
         services.recorder.record_response(context, audit_kind, result.as_ref().err()).await?;
         result
     })
-}
-
-/// Whether a request may take long, so that it must share its caller's slots.
-///
-/// Cryptographic operations estimate their own cost. The responses to an incident never wait behind
-/// other work, and neither do the frequent requests whose work has a small bound.
-fn needs_cpu_slot(action: Action, is_dry_run: bool) -> bool {
-    use Action as A;
-    let is_reserved = action.right().is_some_and(model_types::Right::revokes)
-        || matches!(
-            action,
-            A::Login | A::Logout | A::RevokeToken | A::FreezeNamespace | A::RemoveNode
-        )
-        || matches!(action, A::ApproveRequest | A::ShowCluster | A::ShowSelf | A::Authenticate);
-    let is_cheap =
-        matches!(action, A::CreateKey | A::ShowKey | A::ShowPublicKey | A::ShowTransitKey);
-    match action.kind() {
-        RequestKind::CryptoOperation => is_dry_run,
-        RequestKind::Public => false,
-        RequestKind::Local
-        | RequestKind::Read
-        | RequestKind::Change
-        | RequestKind::NonIdempotent => !is_reserved && !is_cheap,
-    }
 }
 
 /// Identifies a request, so that an approval of it permits no other.

@@ -1,10 +1,12 @@
 //! Commits batches of audit records through Raft, and reports to each request whether the state
 //! machine accepted its record.
 
+use std::hash::{BuildHasher, Hash};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use foldhash::fast::RandomState;
 use futures_util::future::join_all;
 use merkle_log::Leaf;
 use model::{
@@ -20,7 +22,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::audit::batch::{AuditRecord, Batch, BatchQueue};
 use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
-use crate::{Environment, Error, LogTime};
+use crate::{Environment, Error, LogTime, RequestContext};
 
 /// How long a request waits for its audit record before it checks that a quorum still responds. A
 /// leader that is cut off would otherwise keep its callers waiting.
@@ -53,6 +55,25 @@ struct WaitingRequest {
     reply: oneshot::Sender<CommitResult>,
 }
 
+/// The part of the capacity that is left to each owner. Owners with the same hash share one.
+struct CapacityShares {
+    shares: Vec<Semaphore>,
+    hasher: RandomState,
+}
+
+impl CapacityShares {
+    fn new(units: usize) -> Self {
+        Self {
+            shares: (0..=u8::MAX).map(|_| Semaphore::new(units)).collect(),
+            hasher: RandomState::default(),
+        }
+    }
+
+    fn of(&self, owner: &impl Hash) -> &Semaphore {
+        &self.shares[usize::from(self.hasher.hash_one(owner).to_le_bytes()[0])]
+    }
+}
+
 pub(crate) struct AuditCommitter {
     replica: Replica,
     environment: Environment,
@@ -64,8 +85,8 @@ pub(crate) struct AuditCommitter {
     queue: Mutex<BatchQueue<Waiter>>,
     completed: Notify,
     capacity: Semaphore,
-    /// The part of the capacity that is left to each credential. Credentials share these by hash.
-    shares: Vec<Semaphore>,
+    credential_shares: CapacityShares,
+    namespace_shares: CapacityShares,
     clock_sync_started: Mutex<Option<Instant>>,
 }
 
@@ -85,7 +106,8 @@ impl AuditCommitter {
             queue,
             completed: Notify::new(),
             capacity: units,
-            shares: (0..=u8::MAX).map(|_| Semaphore::new(CAPACITY_UNITS / 2)).collect(),
+            credential_shares: CapacityShares::new(CAPACITY_UNITS / 2),
+            namespace_shares: CapacityShares::new(CAPACITY_UNITS / 4 * 3),
             clock_sync_started: Mutex::default(),
         })
     }
@@ -94,14 +116,18 @@ impl AuditCommitter {
     /// committed. Call this before running the operation on the HSM.
     pub(crate) fn reserve(
         &self,
-        credential: &crate::Credential,
+        request: &RequestContext,
         bytes: usize,
-    ) -> Result<[SemaphorePermit<'_>; 2], Error> {
+    ) -> Result<[SemaphorePermit<'_>; 3], Error> {
         self.check_disk_space()?;
         let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
-        let share = &self.shares[usize::from(credential.digest().to_le_bytes()[0])];
-        let own = share.try_acquire_many(units).map_err(|_| queue_full())?;
-        Ok([own, self.capacity.try_acquire_many(units).map_err(|_| queue_full())?])
+        let [credential, namespace, total] = [
+            self.credential_shares.of(&request.credential.digest()),
+            self.namespace_shares.of(&request.namespace),
+            &self.capacity,
+        ]
+        .map(|capacity| capacity.try_acquire_many(units).map_err(|_| queue_full()));
+        Ok([credential?, namespace?, total?])
     }
 
     /// Queues an audit record for commit in this Raft term, without waiting for the outcome.

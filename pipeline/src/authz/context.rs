@@ -372,6 +372,7 @@ impl<'a> AuthorizationContext<'a> {
         let mut checks = self.checks.borrow_mut();
         let mut mentions = AttributeSet::default();
         for caller in self.caller.with_ancestors() {
+            self.add_cost(Duration::ZERO)?;
             let verdict = self.verdict(resource, caller, right, context);
             self.view.cost.update(|cost| cost + EVALUATION_COST * verdict.evaluated);
             mentions = mentions | verdict.mentions;
@@ -485,11 +486,14 @@ impl AuthorizationContext<'_> {
         if self.view.cost.get() > self.view.cost_max { Err(Error::Superseded) } else { Ok(()) }
     }
 
-    /// Returns a hash of the results of the permission checks, and the cost of the policies that
-    /// they evaluated.
-    pub(crate) fn check_summary(&self) -> (u64, Duration) {
-        let checks = self.checks.borrow();
-        (checks.history, EVALUATION_COST * checks.evaluated)
+    /// Notes that an item's input may be processed `count` times, once for each key version.
+    pub fn note_input_passes(&self, count: u32) {
+        self.view.input_passes.update(|passes| passes.max(count));
+    }
+
+    /// Returns a hash of the results of the permission checks.
+    pub(crate) fn check_history(&self) -> u64 {
+        self.checks.borrow().history
     }
 }
 

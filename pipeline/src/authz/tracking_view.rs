@@ -30,6 +30,8 @@ pub(crate) struct TrackingView<'a> {
     valid_until: Cell<Option<Time>>,
     /// The estimated processor time of the request so far.
     pub(crate) cost: Cell<Duration>,
+    /// How often the operation may read its input.
+    pub(crate) input_passes: Cell<u32>,
     /// Above this cost, the request must be authorized again in a slot of its own.
     pub(crate) cost_max: Duration,
 }
@@ -46,6 +48,7 @@ impl<'a> TrackingView<'a> {
             now,
             valid_until: Cell::new(None),
             cost: Cell::default(),
+            input_passes: Cell::new(1),
             cost_max: Duration::MAX,
         }
     }

@@ -32,6 +32,8 @@ const TAGS_MAX: usize = 64;
 
 /// An operation that costs more runs in a slot of its own. Moving it there costs a tenth of this.
 const CHEAP_COST_MAX: Duration = Duration::from_micros(300);
+/// Below this cost, a wrong estimate is no reason to queue again.
+const READMISSION_COST_MIN: Duration = Duration::from_millis(100);
 /// The approximate processor time for each KiB of input.
 const KIB_COST: Duration = Duration::from_micros(1);
 /// An older authorization is repeated before the commit, because the state machine limits its age.
@@ -69,6 +71,8 @@ struct DecisionInput<'a, 'r> {
     rules: PermitRules,
     aad: &'a [&'a [u8]],
     read: Reader<'r>,
+    /// The cost of one pass over the input.
+    input_cost: Duration,
     /// If the cost exceeds this, the decision is incomplete and only its cost is valid.
     cost_max: Duration,
 }
@@ -135,14 +139,19 @@ impl CryptoOperations {
         } = decision;
         let is_authorized = outcome.is_ok();
         let has_large_read_set = read_set.anchors.len() > CHEAP_READ_SET_MAX;
-        let _reservation = committer.reserve(&request.credential, input.bytes)?;
+        let _reservation = committer.reserve(request, input.bytes)?;
         let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
         record.entry.decided_at = Some(at);
         let mut pending = match outcome {
             Ok(()) => {
                 let permit = Permit::new(Authorization::new(caller, scope, None));
                 let mut computing = pin!(compute(permit, data.into_value()));
-                poll_fn(|context| in_slot(slot.as_ref(), || computing.as_mut().poll(context))).await
+                poll_fn(|context| {
+                    in_slot(slot.as_ref(), || {
+                        erasing_stack(slot.is_some(), &mut || computing.as_mut().poll(context))
+                    })
+                })
+                .await
             }
             Err(error) => Err(error),
         };
@@ -151,6 +160,7 @@ impl CryptoOperations {
                 rules: V::RULES,
                 aad: &input.aad,
                 read: check,
+                input_cost: Duration::ZERO,
                 cost_max: Duration::MAX,
             };
             record.entry.decided_at = Some(self.renew(request, input, check_history).unwrap_or(at));
@@ -194,26 +204,25 @@ impl CryptoOperations {
     ) -> Result<(CommitRoute, TentativeDecision, Option<CpuSlot>), Error> {
         let cpu = self.recorder.requests.cpu_queues();
         let input_cost = KIB_COST * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
-        let cost_max = CHEAP_COST_MAX.saturating_sub(input_cost);
-        let mut input = DecisionInput { rules, aad, read, cost_max };
-        let mut slot = None;
+        let mut input = DecisionInput { rules, aad, read, input_cost, cost_max: CHEAP_COST_MAX };
+        let mut admitted_cost = CHEAP_COST_MAX;
         if CpuSlot::is_held() {
-            input.cost_max = Duration::MAX;
-        } else if cpu.is_expensive_caller(request) {
-            // Even the estimate is expensive.
-            slot = Some(Box::pin(cpu.admit(request, CHEAP_COST_MAX)).await?);
+            (admitted_cost, input.cost_max) = (Duration::MAX, Duration::MAX);
         }
+        let mut slot = None;
         loop {
             let (route, decision) = {
                 let mut deciding = pin!(self.decide_for_route(request, &mut input));
                 poll_fn(|context| in_slot(slot.as_ref(), || deciding.as_mut().poll(context)))
                     .await?
             };
-            if decision.cost <= input.cost_max {
+            if decision.cost <= admitted_cost {
                 return Ok((route, decision, slot));
             }
             drop(slot);
-            slot = Some(Box::pin(cpu.admit(request, decision.cost + input_cost)).await?);
+            slot = Some(Box::pin(cpu.admit(request, decision.cost)).await?);
+            // An incomplete decision may have missed most of the cost.
+            admitted_cost = (2 * decision.cost).max(READMISSION_COST_MIN);
             input.cost_max = Duration::MAX;
         }
     }
@@ -271,7 +280,8 @@ impl CryptoOperations {
                 (term, decision?)
             }
         };
-        if decision.outcome.as_ref().is_err_and(Error::is_denial)
+        if decision.cost <= input.cost_max
+            && decision.outcome.as_ref().is_err_and(Error::is_denial)
             && self.recorder.count_excess_denial(request, &decision.caller)
         {
             // This caller is denied so often that the denial is only counted, not committed as an
@@ -306,7 +316,7 @@ impl CryptoOperations {
         &self,
         view: &View<'_>,
         request: &mut RequestContext,
-        DecisionInput { rules, aad, read, cost_max }: &mut DecisionInput<'_, '_>,
+        DecisionInput { rules, aad, read, input_cost, cost_max }: &mut DecisionInput<'_, '_>,
     ) -> Result<TentativeDecision, Error> {
         let _stage = stages::enter(Stage::Authorization);
         let requests = &self.recorder.requests;
@@ -329,13 +339,9 @@ impl CryptoOperations {
             if outcome.is_ok() {
                 requests.notice_first_token(view, &caller);
             }
-            let (check_history, policy_cost) = authz.check_summary();
-            if policy_cost > CHEAP_COST_MAX {
-                requests.cpu_queues().note_expensive_caller(request);
-            }
             Ok(TentativeDecision {
-                check_history,
-                cost: tracking.cost.get(),
+                check_history: authz.check_history(),
+                cost: tracking.cost.get() + *input_cost * tracking.input_passes.get(),
                 caller,
                 scope,
                 has_hidden_denial: authz.has_hidden_denial(),
@@ -414,4 +420,17 @@ fn in_slot<T>(slot: Option<&CpuSlot>, step: impl FnOnce() -> T) -> T {
         Some(slot) => slot.run(step),
         None => step(),
     }
+}
+
+/// Runs a step that uses keys, and then erases the key schedules that ciphers leave on the stack.
+/// Erasing much would be a noticeable part of a cheap operation, which also needs little stack.
+fn erasing_stack<T>(is_expensive: bool, step: &mut dyn FnMut() -> T) -> T {
+    // Through `black_box`, the step cannot be inlined into this frame, which is not erased.
+    let result = std::hint::black_box(step)();
+    if is_expensive || cfg!(debug_assertions) {
+        zeroize::zeroize_stack::<{ 128 << 10 }>();
+    } else {
+        zeroize::zeroize_stack::<{ 16 << 10 }>();
+    }
+    result
 }

@@ -107,6 +107,7 @@ impl<'a> VersionFinder<'a> {
         } else {
             1
         };
+        self.authz.note_input_passes(tried);
         // A token signs for a linked key, which costs this node nothing but waiting.
         if !key.traits.is_linked() || key_use == KeyUse::Verify {
             self.authz.add_cost(cost::of_item(key.algorithm, key_use) * tried)?;
