@@ -269,6 +269,8 @@ impl Scenario {
             "must not set `peers`, which applies only to network faults"
         } else if matches!(fault.kind, FaultKind::CpuQuota { percent } if percent < 5) {
             "must have a `percent` of at least 5"
+        } else if expect.no_election && expect.new_leader {
+            "must not expect both `no_election` and `new_leader`"
         } else if expect.arbiter_leads && self.cluster.arbiter.is_none() {
             "needs cluster.arbiter to use `expect.arbiter_leads`"
         } else if expect.leader_returns && self.cluster.preferred_zone.is_none() {

@@ -179,7 +179,7 @@ impl Injection<'_> {
             let after = self.read_term().await;
             let differs = before.is_none() || after != before;
             self.record_expectation(
-                differs.then(|| format!("the term went from {before:?} to {after:?}")),
+                differs.then_some("the Raft term has changed, or no leader reported it"),
             );
         }
     }

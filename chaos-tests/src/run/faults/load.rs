@@ -25,7 +25,9 @@ impl Injection<'_> {
 
     pub(super) async fn run_greedy_tenant(&mut self) -> Result<(), RunError> {
         let name = format!("greedy-{}", self.run.recorder.now());
-        let tenant = GreedyTenant::create(&self.run.cluster.client, &name, GREEDY_SIZE).await;
+        self.run.print("  creating its keys, tokens and policies");
+        let root = self.run.cluster.client.with_deadline(std::time::Duration::from_mins(2));
+        let tenant = GreedyTenant::create(&root, &name, GREEDY_SIZE).await;
         let tenant = tenant
             .map_err(|error| RunError::Unsupported(format!("cannot create the tenant: {error}")))?;
         self.record.started = self.run.recorder.now();
@@ -36,7 +38,9 @@ impl Injection<'_> {
             .map(async |(node, kind)| (kind, tenant.flood(node, kind, GREEDY_CALLERS, end).await));
         let (outcomes, ()) = tokio::join!(join_all(floods.collect::<Vec<_>>()), self.hold());
         for (kind, counts) in outcomes {
-            self.observe(format!("{kind:?}: {counts:?}"));
+            let counts: Vec<_> =
+                counts.iter().map(|(outcome, count)| format!("{count} {outcome}")).collect();
+            self.observe(format!("{kind:?}: {}", counts.join(", ")));
         }
         Ok(())
     }
