@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 use std::future::{Future, poll_fn};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
@@ -18,7 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{Error, RequestContext};
+use crate::{Credential, Error, RequestContext};
 
 /// The estimate for one step of a request whose cost is unknown.
 const STEP_ESTIMATE: Duration = Duration::from_millis(1);
@@ -37,6 +38,8 @@ enum WorkKind {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum QueueOwner {
     Credential(u64, WorkKind),
+    /// For requests without a credential, such as those of ACME.
+    Source(Option<IpAddr>, WorkKind),
     Namespace(Namespace, WorkKind),
 }
 
@@ -50,7 +53,11 @@ struct JobQueues {
 impl JobQueues {
     fn new(request: &RequestContext, kind: WorkKind) -> Self {
         Self {
-            credential: QueueOwner::Credential(request.credential.digest(), kind),
+            credential: if request.credential == Credential::None {
+                QueueOwner::Source(request.origin.source, kind)
+            } else {
+                QueueOwner::Credential(request.credential.digest(), kind)
+            },
             namespace: Some(QueueOwner::Namespace(request.namespace.clone(), kind)),
         }
     }
@@ -209,6 +216,7 @@ impl CpuQueues {
         let busy = || {
             Error::overloaded(match owner {
                 QueueOwner::Credential(..) => "this credential has too much expensive work waiting",
+                QueueOwner::Source(..) => "this address has too much expensive work waiting",
                 QueueOwner::Namespace(..) => "this namespace has too much expensive work waiting",
             })
         };

@@ -309,13 +309,18 @@ impl Error {
         }
     }
 
+    /// Whether the node lacked time for the request, and so has none for an audit record either.
+    pub(crate) fn is_overload(&self) -> bool {
+        matches!(self.detail(), Some(ErrorDetail::Overloaded | ErrorDetail::Deadline))
+    }
+
     /// The error for a request that a node rejects because it could not finish it in time.
     pub fn overloaded(cause: &str) -> Self {
         Self::RateLimited(format!("{cause}: try again later").into())
             .with_detail(ErrorDetail::Overloaded)
     }
 
-    /// The error for a request that had no effect, and missed its deadline under a working leader.
+    /// The error for a request that changed no key or rule, and missed its deadline under a working leader.
     pub fn deadline_passed() -> Self {
         let message = "the request did not finish in time, because the leader is busy or a disk is \
                        slow: try again later, or with a smaller batch";

@@ -115,13 +115,11 @@ pub(crate) struct RulesLock(Arc<RwLock<()>>);
 
 impl RulesLock {
     pub(crate) async fn exclusive(&self, deadline: Instant) -> Result<RulesLease, Error> {
-        let guard = timeout_at(deadline, Arc::clone(&self.0).write_owned()).await;
-        guard.map(RulesLease::new).map_err(|_| Error::deadline_passed())
+        RulesLease::acquire(Arc::clone(&self.0).write_owned(), deadline).await
     }
 
     async fn shared(&self, deadline: Instant) -> Result<RulesLease, Error> {
-        let guard = timeout_at(deadline, Arc::clone(&self.0).read_owned()).await;
-        guard.map(RulesLease::new).map_err(|_| Error::deadline_passed())
+        RulesLease::acquire(Arc::clone(&self.0).read_owned(), deadline).await
     }
 }
 
@@ -130,6 +128,15 @@ impl RulesLock {
 pub struct RulesLease(oneshot::Sender<()>);
 
 impl RulesLease {
+    /// Locks in a task of its own, so that the lease also expires while its request waits for a CPU slot.
+    async fn acquire(
+        locking: impl Future<Output: Send + 'static> + Send + 'static,
+        deadline: Instant,
+    ) -> Result<Self, Error> {
+        let task = tokio::spawn(async move { timeout_at(deadline, locking).await.map(Self::new) });
+        task.await.map_err(|_| Error::ShuttingDown)?.map_err(|_| Error::deadline_passed())
+    }
+
     fn new(guard: impl Send + 'static) -> Self {
         let (sender, dropped) = oneshot::channel();
         tokio::spawn(async move {
@@ -147,6 +154,20 @@ impl RulesLease {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_is_not_polled_keeps_the_lock_for_one_lease_only() {
+        let lock = RulesLock::default();
+        let started = Instant::now();
+        let deadline = started + 10 * LEASE_DURATION;
+        let first = lock.exclusive(deadline).await.unwrap();
+        let mut stalled = Box::pin(lock.exclusive(deadline));
+        assert!(futures_util::FutureExt::now_or_never(stalled.as_mut()).is_none());
+        tokio::task::yield_now().await;
+        drop(first);
+        lock.exclusive(deadline).await.unwrap();
+        assert_eq!(started.elapsed(), LEASE_DURATION);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_ends_when_it_is_dropped_or_expires() {

@@ -63,10 +63,9 @@ impl ResponseSummary<'_> {
         if self.stale || (counts_reads && self.is_recorded_in_background()) {
             return AuditPlan::Count(if self.is_denial() { reason } else { RequestCounters::READ });
         }
-        // A record for each rejection would add to the load.
-        let is_overloaded =
-            self.error.and_then(Error::detail) == Some(&crate::ErrorDetail::Overloaded);
-        if is_overloaded || matches!(self.error, Some(Error::AuditDegraded(_))) {
+        if self.error.is_some_and(Error::is_overload)
+            || matches!(self.error, Some(Error::AuditDegraded(_)))
+        {
             return AuditPlan::Count(reason);
         }
         AuditPlan::Record(if self.is_recorded_in_background() {

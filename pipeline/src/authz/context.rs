@@ -356,8 +356,6 @@ impl<'a> AuthorizationContext<'a> {
         context: Context<'_>,
     ) -> Result<(), Error> {
         let (is_allowed, _) = self.evaluate(resource, right, context)?;
-        let history = &mut self.checks.borrow_mut().history;
-        *history = history.wrapping_mul(1_000_003).wrapping_add(1 + u64::from(is_allowed));
         if is_allowed { check_namespace(resource, right) } else { Err(Error::Forbidden) }
     }
 
@@ -381,10 +379,14 @@ impl<'a> AuthorizationContext<'a> {
                 let (grant, read) =
                     self.find_grant(resource, (caller, &verdict), right, context)?;
                 mentions = mentions | read;
-                let Some(grant) = grant else { return Ok((false, mentions)) };
+                let Some(grant) = grant else {
+                    checks.add_to_history(false);
+                    return Ok((false, mentions));
+                };
                 checks.add_source(&format!("grant:{grant}"));
             }
         }
+        checks.add_to_history(true);
         // A KMIP client cannot start without fetching its own keys.
         let is_own_get = || {
             right == Right::ExportKey
@@ -498,6 +500,10 @@ impl AuthorizationContext<'_> {
 }
 
 impl CheckResults {
+    fn add_to_history(&mut self, is_allowed: bool) {
+        self.history = self.history.wrapping_mul(1_000_003).wrapping_add(1 + u64::from(is_allowed));
+    }
+
     fn add_source(&mut self, id: &str) {
         if self.policies.len() < RECORDED_POLICIES_MAX
             && let Err(at) = self.policies.binary_search_by(|it| it.as_str().cmp(id))

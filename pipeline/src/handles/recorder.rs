@@ -81,6 +81,12 @@ impl AuditRecorder {
         }
         let (caller, read_set) = match request.progress.last_decision() {
             Some(decision) => decision,
+            None if error.is_some_and(Error::is_overload) => {
+                // The caller is only counted, which is not worth a read barrier.
+                drop(self.requests.read_authenticated_locally(request, |_| Ok(())));
+                let Some(decision) = request.progress.last_decision() else { return Ok(()) };
+                decision
+            }
             None => self.authenticate(request).await?,
         };
         let RequestContext { action, dry_run, stale, deadline, .. } = *request;

@@ -139,7 +139,8 @@ impl From<Error> for Problem {
             _ if error.is_denial() => (StatusCode::FORBIDDEN, "unauthorized"),
             (Error::NotFound(_), _) => (StatusCode::NOT_FOUND, "malformed"),
             (Error::Invalid(_), _) => (StatusCode::BAD_REQUEST, "malformed"),
-            (Error::QuotaExceeded(_) | Error::RateLimited(_), _) => {
+            // A busy node must not make a client wait as long as a quota does.
+            (Error::QuotaExceeded(_) | Error::RateLimited(_), _) if error.subcode().is_none() => {
                 (StatusCode::TOO_MANY_REQUESTS, "rateLimited")
             }
             _ => (StatusCode::SERVICE_UNAVAILABLE, "serverInternal"),

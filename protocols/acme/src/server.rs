@@ -129,8 +129,8 @@ async fn handle(
     // Most ACME clients give up after one error, so wait for an election here.
     let (binding, object) = loop {
         match dispatch(gateway, &request, action, jws.to_string()).await {
-            Err(GatewayError::Service(Error::NotLeader { .. } | Error::OutcomeUnknown))
-                if Instant::now() + LAST_ATTEMPT < request.deadline =>
+            Err(GatewayError::Service(error))
+                if is_transient(&error) && Instant::now() + LAST_ATTEMPT < request.deadline =>
             {
                 sleep(RETRY_DELAY).await;
             }
@@ -141,6 +141,10 @@ async fn handle(
         .map_err(RequestError::Other)?;
     response.extensions_mut().insert(AuthenticatedMarker);
     Ok(response)
+}
+
+fn is_transient(error: &Error) -> bool {
+    matches!(error, Error::NotLeader { .. } | Error::OutcomeUnknown) || error.subcode().is_some()
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "`action` returns only these and `ReadAcme`")]

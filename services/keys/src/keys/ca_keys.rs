@@ -24,6 +24,9 @@ impl KeyService {
     ) -> Result<(Arc<Key>, KeyVersion), Error> {
         let key = load_shared_key(authz, name)?;
         VersionFinder::new(authz).check(&key, KeyUse::IssueCertificate)?;
+        if !key.traits.is_linked() {
+            authz.add_cost(super::operations::cost::of_item(key.algorithm, KeyUse::Sign))?;
+        }
         let stored = load_version(authz, &key, key.primary)?;
         Ok((key, stored))
     }

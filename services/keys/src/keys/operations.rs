@@ -2,7 +2,7 @@
 
 pub(super) mod agree;
 pub(super) mod certificates;
-mod cost;
+pub(super) mod cost;
 pub(super) mod data_key;
 pub(super) mod decrypt;
 mod derivation;

@@ -84,6 +84,7 @@ impl KeyService {
                 );
                 return Err(Error::Invalid(message.into()));
             }
+            authz.add_cost(crate::keys::operations::cost::UNWRAP * latest)?;
             let shared_key = Arc::new(key.clone());
             let versions = (1..=latest).map(Version).map(|version| {
                 authz.require_key_use(Right::BackUpKey, &shared_key, version, &[])?;

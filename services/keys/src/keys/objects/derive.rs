@@ -68,8 +68,7 @@ impl KeyService {
             }
             check_export_limit(authz, &key, export)?;
             kdf.check().map_err(|error| Error::invalid_field("kdf", error.to_string()))?;
-            // PBKDF2 is slow on purpose.
-            authz.add_cost(std::time::Duration::from_millis(10))?;
+            authz.add_cost(crate::keys::operations::cost::DERIVATION)?;
             Ok(candidates)
         };
         let deadline = request.deadline;

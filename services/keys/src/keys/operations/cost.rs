@@ -6,6 +6,11 @@ use std::time::Duration;
 
 use model_types::{Algorithm, KeyUse};
 
+/// The time to read, unwrap and encode one key version.
+pub(crate) const UNWRAP: Duration = Duration::from_micros(50);
+/// The time to derive a KMIP object, for which PBKDF2 is slow on purpose.
+pub(crate) const DERIVATION: Duration = Duration::from_millis(10);
+
 /// The time to authorize one item with one key version, and to run it.
 pub(crate) fn of_item(algorithm: Algorithm, key_use: KeyUse) -> Duration {
     let is_private = matches!(key_use, KeyUse::Sign | KeyUse::Decrypt | KeyUse::Unwrap);

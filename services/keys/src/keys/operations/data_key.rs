@@ -157,7 +157,7 @@ impl KeyService {
                 crypto::evp::digest(algorithm, message).map_err(internal)?.into(),
             ))
         };
-        Ok(self.without_key(request, 0, &hash).await?.expose(<[u8]>::to_vec))
+        Ok(self.without_key(request, message.len(), &hash).await?.expose(<[u8]>::to_vec))
     }
 
     async fn without_key(

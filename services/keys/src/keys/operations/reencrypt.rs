@@ -69,6 +69,9 @@ impl KeyService {
                             let (from, decrypted) = key_access.run(&item.from, &from).await?;
                             let reencrypted =
                                 key_access.encrypt_to_target(item, decrypted, from, &to[0]).await;
+                            if let Err(missed_deadline @ Error::RateLimited(_)) = reencrypted {
+                                return Err(missed_deadline);
+                            }
                             pending.push(
                                 reencrypted,
                                 Some(from.id()),
