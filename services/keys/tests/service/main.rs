@@ -10,6 +10,7 @@ mod openid;
 mod recovery;
 mod resolved_keys;
 mod rotation;
+mod slow_operations;
 mod staging;
 mod states;
 mod support;

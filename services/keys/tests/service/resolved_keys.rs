@@ -29,6 +29,9 @@ fn no_kind_of_request_reaches_the_key_that_took_the_name() {
     delete(&root);
     by_id.show_key("k").unwrap();
     assert_eq!(needs_name.encrypt("k").err(), Some(Error::OutdatedLookup));
+    let is_rejection =
+        |entry: &&values::AuditEntry| entry.reason.as_deref() == Some("rate_limited");
+    assert_eq!(root.audit_entries().iter().filter(is_rejection).count(), 1);
 
     let new = create(&root);
     let errors = [
