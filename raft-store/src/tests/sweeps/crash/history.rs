@@ -204,7 +204,7 @@ impl<'a> HistoryRunner<'a> {
                 let upto = node.snapshots.purgeable_index().min(node.store.durable_index());
                 if upto > 0 && Some(upto) > model.purged {
                     model.purge(upto);
-                    node.log.purge(log_id(term(upto), upto)).await.map_err(error_text)?;
+                    node.purge(upto).await?;
                 }
             }
             (Step::Install, Some(_)) => return self.install().await,
@@ -251,6 +251,6 @@ impl<'a> HistoryRunner<'a> {
         model.installed = Some(*index);
         node.machine.install_snapshot(meta, file).await.map_err(error_text)?;
         model.purge(*index);
-        node.log.purge(log_id(term(*index), *index)).await.map_err(error_text)
+        node.purge(*index).await
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model_types::NodeId;
 use openraft::EntryPayload;
-use openraft::storage::{RaftLogStorageExt, RaftStateMachine};
+use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 
 use super::super::simulated_disk::{REPLICA, SimulatedDisk};
 use crate::config::Config;
@@ -97,6 +97,15 @@ impl NodeStorage {
     pub(super) async fn append(&mut self, entries: Vec<(u64, u64, u64)>) -> Result<(), String> {
         let entries = entries.into_iter().map(|(index, term, number)| entry(index, term, number));
         self.log.blocking_append(entries.collect::<Vec<_>>()).await.map_err(error_text)
+    }
+
+    /// Purges the log, and waits until that is durable. Raft does not wait, but the log writes in order,
+    /// so a crash before its next durable write is a crash during the purge.
+    pub(super) async fn purge(&mut self, index: u64) -> Result<(), String> {
+        self.log.purge(log_id(term(index), index)).await.map_err(error_text)?;
+        let (done, written) = crate::storage::completion::completion();
+        self.wal.purge(wal::PurgePoint { index, term: term(index), note: Vec::new() }, done);
+        written.await.map_err(error_text)?.map_err(error_text)
     }
 
     pub(super) async fn apply(
