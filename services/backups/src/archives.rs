@@ -36,8 +36,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ROUND_DURATION: Duration = Duration::from_secs(20);
 /// The same limit for the round of a node that is stopping.
 const FLUSH_DURATION: Duration = Duration::from_secs(1);
-/// How often the archive is listed while pruning waits for it.
-const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// How often the archive is listed while pruning waits for it. `audit prune` waits for a few seconds,
+/// in which one check must find what is missing, and a later one that it has been written.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const FAILING_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Pruning stops waiting for a failing destination after this long. A failed round is repeated sooner.
 const FAILURE_DURATION_MAX: Duration = Duration::from_secs(40);
 const SERIES_DURATION: Duration = Duration::from_hours(7 * 24);
@@ -121,7 +123,7 @@ impl AuditArchiver {
                     progress.set_archived(first);
                     lock(&self.pace).report_missing(first);
                 }
-                delay = CHECK_INTERVAL;
+                delay = if is_working { CHECK_INTERVAL } else { FAILING_CHECK_INTERVAL };
             }
             if is_working {
                 worked_at = Instant::now();
