@@ -347,7 +347,7 @@ async fn a_revocation_lists_remaining_credentials(fixture: &ShellFixture) {
     assert_contains_all(&fixture.admin(leak, 2).await, &["(\"left\")", "machine show shared"]);
     fixture.admin("strongroom machine show shared --namespace shop", 0).await;
     // Only the audit log links a principal with every role to what it created indirectly.
-    let chain = "strongroom token create all --role admin,operator,officer,auditor,user --cluster --ttl 1h -o name > all
+    let chain = "strongroom token create all --role admin,operator,officer,auditor,user --ttl 1h -o name > all
         strongroom token create middle --role admin --ttl 1h --token-file all -o name > middle
         strongroom token create last --role admin --ttl 1h --token-file middle -o name
         strongroom machine secret create shared --namespace shop --token-file all
