@@ -53,7 +53,11 @@ impl KeyService {
         }
         let generation = self.cache.generation();
         let Some(key) = self.local.read(|view| view::key_by_id(view, id))? else { return Ok(None) };
-        let material = Box::pin(self.unwrap_system_key(&key)).await?;
+        let material = match Box::pin(self.unwrap_system_key(&key)).await {
+            // The access key was revoked between the two reads.
+            Err(Error::Cryptographic) => return Ok(None),
+            unwrapped => unwrapped?,
+        };
         Ok(Some(self.cache.insert(generation, (id, Version::FIRST), material)))
     }
 }
