@@ -292,6 +292,13 @@ impl<N: Node> Dispatcher<N> {
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
+    /// The error for a request that has run out of time.
+    fn timeout_error(&self) -> Error {
+        let has_leader =
+            self.node.leader_contact_age().is_some_and(|age| age < self.options.leader_wait);
+        if has_leader { Error::deadline_passed() } else { NO_LEADER }
+    }
+
     /// Tries to reach the leader until it responds or time runs out. This is the only loop that
     /// retries after "no leader".
     async fn send_to_leader(
@@ -380,13 +387,9 @@ impl<N: Node> Dispatcher<N> {
                 RetryStep::Fail(Error::NotLeader { .. })
                     if failure == AttemptError::Unknown
                         && Instant::now() >= request.deadline
-                        && leader(&mut watch) == target
-                        && self
-                            .node
-                            .leader_contact_age()
-                            .is_some_and(|age| age < self.options.leader_wait) =>
+                        && leader(&mut watch) == target =>
                 {
-                    return Err(Error::deadline_passed().into());
+                    return Err(self.timeout_error().into());
                 }
                 RetryStep::Fail(error) => return Err(error.into()),
                 RetryStep::AwaitSuccessor(former, wait) => {

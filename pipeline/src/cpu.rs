@@ -69,8 +69,9 @@ pub struct CpuQueues {
     processors: u32,
     /// Only the queues that have work.
     queues: Arc<Mutex<HashMap<QueueOwner, Queue>>>,
-    /// One permit for each processor. Only long jobs of any caller take these.
+    /// Limits the long jobs of all callers. Very long ones have their own limit, so that they delay no others.
     long_jobs: Arc<Semaphore>,
+    very_long_jobs: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -151,7 +152,8 @@ impl Default for CpuQueues {
 impl CpuQueues {
     fn new(processors: u32) -> Self {
         let long_jobs = Arc::new(Semaphore::new(processors as usize));
-        Self { processors, queues: Arc::default(), long_jobs }
+        let very_long_jobs = Arc::new(Semaphore::new(processors.div_ceil(2) as usize));
+        Self { processors, queues: Arc::default(), long_jobs, very_long_jobs }
     }
 
     /// Waits for a slot. Fails at once if the job could not finish in time behind the others.
@@ -192,16 +194,15 @@ impl CpuQueues {
         Ok(CpuSlot { _held: Arc::new((credential, namespace, processors)) })
     }
 
-    /// Waits in the order of arrival. A namespace has only a few jobs here, so none can starve another.
+    /// Waits in the order of arrival. Each namespace has only a few jobs here.
     async fn take_processors(
         &self,
         estimate: Duration,
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, Error> {
-        let count = if estimate >= VERY_LONG_JOB { self.processors.min(2) } else { 1 };
+        let limit = if estimate >= VERY_LONG_JOB { &self.very_long_jobs } else { &self.long_jobs };
         let latest = deadline.checked_sub(estimate * 3 / 2).unwrap_or(deadline);
-        let permit =
-            timeout_at(latest, Arc::clone(&self.long_jobs).acquire_many_owned(count)).await;
+        let permit = timeout_at(latest, Arc::clone(limit).acquire_owned()).await;
         permit.ok().and_then(Result::ok).ok_or_else(|| {
             Error::overloaded("this node's processors are busy with other long requests")
         })
@@ -367,8 +368,8 @@ mod tests {
             tokio::time::sleep(estimate).await;
             start
         };
-        let starts = tokio::join!(biased; job(1, 5_000), job(2, 5_000), job(3, 1_000), job(4, 1_000), job(5, 900));
-        assert_eq!(starts, (Some(0), None, Some(5), Some(5), Some(0)));
+        let starts = tokio::join!(biased; job(1, 5_000), job(2, 5_000), job(3, 1_000), job(4, 2_000), job(5, 1_000), job(6, 900));
+        assert_eq!(starts, (Some(0), None, Some(0), Some(0), Some(1), Some(0)));
     }
 
     #[tokio::test(start_paused = true)]

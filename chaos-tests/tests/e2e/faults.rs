@@ -3,6 +3,7 @@
 
 mod command_line;
 pub(crate) mod early_election;
+mod hanging_disk;
 mod high_latency;
 mod outage;
 mod porcupine;

@@ -35,8 +35,9 @@ impl<N: Node> Dispatcher<N> {
         deadline: Instant,
     ) -> Result<CatchUpOutcome, GatewayError> {
         let stage = stages::enter(Stage::LeaderWait);
-        let mut last =
-            timeout_at(deadline, self.last_catch_up.lock()).await.map_err(|_| NO_LEADER)?;
+        let mut last = timeout_at(deadline, self.last_catch_up.lock())
+            .await
+            .map_err(|_| self.timeout_error())?;
         drop(stage);
         if let Some((_, outcome)) = last.filter(|(started_at, _)| *started_at >= since) {
             return Ok(outcome);
@@ -46,9 +47,13 @@ impl<N: Node> Dispatcher<N> {
         let request = RequestMetadata::internal(operation, deadline);
         let outcome = match self.send_erased(&request, &CatchUp {}).await {
             Ok(index) => {
-                self.node().wait_applied(index.downcast(), deadline).await?;
+                match self.node().wait_applied(index.downcast(), deadline).await {
+                    Err(Error::NotLeader { .. }) => return Err(self.timeout_error().into()),
+                    applied => applied?,
+                }
                 CatchUpOutcome::Current
             }
+            Err(too_slow @ GatewayError::Service(Error::RateLimited(_))) => return Err(too_slow),
             Err(error) => {
                 tracing::debug!(?error, "this node could not catch up");
                 CatchUpOutcome::NoLeader

@@ -16,12 +16,12 @@ use crate::storage::files::run_blocking;
 use crate::types::index_of;
 
 impl Replica {
-    /// Starts keeping changed records in memory, for [`Self::changes_after`].
+    /// Starts keeping changed records in memory, for [`Self::read_with_changes`].
     pub fn begin_journal(&self) {
         self.read(|view| *self.0.store.journal() = Some(Journal::new(view.index())));
     }
 
-    /// Returns the lowest index that [`Self::changes_after`] accepts. It rises when the journal is
+    /// Returns the lowest index that [`Self::read_with_changes`] accepts. It rises when the journal is
     /// trimmed or overflows, and when a snapshot is installed.
     pub fn journal_start(&self) -> Option<u64> {
         self.0.store.journal().as_ref().map(Journal::start)

@@ -19,6 +19,21 @@ const SLOWDOWN_MIN: u32 = 4;
 /// How long a disk must be slow before it is reported, or much slower before its leader hands over.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
+/// A node with a slow disk is not ready once a committed entry has waited this long to be applied.
+const APPLY_DELAY_MAX: Duration = Duration::from_secs(4);
+
+/// The oldest commit that this node is known to be waiting for, and since when.
+#[derive(Default)]
+struct ApplyDelay(Option<(u64, Instant)>);
+
+impl ApplyDelay {
+    fn update(&mut self, applied: u64, lag: u64, now: Instant) -> Duration {
+        let waiting = self.0.filter(|(index, _)| applied < *index);
+        self.0 = waiting.or((lag > 0).then_some((applied + lag, now)));
+        self.0.map_or_default(|(_, since)| now - since)
+    }
+}
+
 fn is_much_slower(sync_time: Duration, other: Duration) -> bool {
     sync_time >= SLOW_SYNC_TIME && sync_time >= other * SLOWDOWN_MIN
 }
@@ -42,6 +57,7 @@ impl Leadership {
         let mut slow_since = None;
         let mut slower_since = None;
         let mut last_index = 0;
+        let mut apply_delay = ApplyDelay::default();
         loop {
             pipeline::next_poll(POLL_INTERVAL).await;
             let own = replica.sync_time(self.handles.local.node_id());
@@ -57,6 +73,10 @@ impl Leadership {
                 )
             });
             condition.warnings().report(WarningKind::SlowDisk, problem.map_or(Ok(()), Err));
+            // Some requests need this node's own state, even though the leader serves them.
+            let delay =
+                apply_delay.update(replica.applied_index(), replica.lag().unwrap_or(0), now);
+            condition.set_stalled(is_slow && delay >= APPLY_DELAY_MAX);
 
             let status = slow_since.map(|_| replica.status());
             let is_slower = status.is_some_and(|status| {
@@ -118,4 +138,15 @@ fn a_leader_hands_over_only_if_a_majority_is_much_faster() {
             "{own}"
         );
     }
+}
+
+#[test]
+fn the_apply_delay_counts_from_the_oldest_commit_that_is_not_applied() {
+    let start = Instant::now();
+    let mut delay = ApplyDelay::default();
+    let steps = [(5, 0), (5, 2), (6, 4), (6, 9), (7, 8), (14, 1), (15, 0)];
+    let delays = (0..).zip(steps).map(|(second, (applied, lag))| {
+        delay.update(applied, lag, start + Duration::from_secs(second)).as_secs()
+    });
+    assert_eq!(delays.collect::<Vec<_>>(), [0, 0, 1, 2, 0, 1, 0]);
 }

@@ -43,6 +43,8 @@ struct Inner {
     draining: AtomicBool,
     /// `false` while the node is waiting for a TLS certificate from the cluster CA.
     certified: AtomicBool,
+    /// Whether a slow disk keeps this node from applying what the others have committed.
+    is_stalled: AtomicBool,
     drain_state: DrainState,
     readiness_probes: ReadinessProbes,
     warnings: Warnings,
@@ -85,6 +87,7 @@ impl NodeCondition {
             unwrapper,
             draining,
             certified,
+            is_stalled: AtomicBool::new(false),
             drain_state,
             readiness_probes,
             warnings,
@@ -117,6 +120,10 @@ impl NodeCondition {
     /// until it does.
     pub(crate) fn set_certificate_installed(&self, certified: bool) {
         self.0.certified.store(certified, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        self.0.is_stalled.store(is_stalled, Ordering::Relaxed);
     }
 
     /// Withdraws from Raft because member `by` found another process with this node's identity at
@@ -214,6 +221,8 @@ impl NodeCondition {
             Some("it is catching up with the leader's log".into())
         } else if !self.0.certified.load(Ordering::Relaxed) {
             Some("it is waiting for its certificate from the cluster's CA".into())
+        } else if self.0.is_stalled.load(Ordering::Relaxed) {
+            Some("its disk is too slow to keep up with the leader".into())
         } else {
             None
         }
@@ -296,6 +305,7 @@ impl NodeCondition {
         self.can_serve()
             && !self.0.handles.replica.is_diverged()
             && self.0.certified.load(Ordering::Relaxed)
+            && !self.0.is_stalled.load(Ordering::Relaxed)
             && !self.0.drain_state.is_requested()
     }
 
