@@ -30,6 +30,11 @@ impl ArchiveProgress {
         progress.wanted > progress.archived
     }
 
+    /// Returns the index below which pruning has asked for the records.
+    pub fn wanted(&self) -> u64 {
+        self.lock().wanted
+    }
+
     pub fn set_archiving(&self, is_archiving: bool) {
         self.lock().is_archiving = is_archiving;
     }

@@ -25,31 +25,14 @@ macro_rules! id16 {
         impl $name {
             /// Reads the 32 hexadecimal digits that `Display` writes.
             pub fn parse(text: &str) -> Option<Self> {
-                parse_hex(text).map(Self)
+                // Check the digits first, because `from_str_radix` would accept a leading `+`.
+                if text.len() != 32 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+                    return None;
+                }
+                Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
             }
         }
     };
-}
-
-/// Every use of a key decodes several ids, and `u128::from_str_radix` takes four times as long.
-fn parse_hex(text: &str) -> Option<[u8; 16]> {
-    let digits: &[u8; 32] = text.as_bytes().try_into().ok()?;
-    if !digits.iter().fold(true, |is_hex, digit| is_hex & digit.is_ascii_hexdigit()) {
-        return None;
-    }
-    // Only letters have bit 6, and their low bits count from 1.
-    let value = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
-    Some(std::array::from_fn(|at| value(digits[2 * at]) << 4 | value(digits[2 * at + 1])))
-}
-
-#[test]
-fn hex_digits_are_parsed_like_the_standard_library_does() {
-    for digit in (0..128).map(char::from).chain(['é']) {
-        let text = format!("{digit}aF09{digit}{}", "7".repeat(28 - 2 * digit.len_utf8()));
-        let expected = u128::from_str_radix(&text, 16).ok().map(u128::to_be_bytes);
-        assert_eq!(parse_hex(&text), expected, "{text}");
-    }
-    assert_eq!(parse_hex("00"), None);
 }
 
 id16!(

@@ -17,8 +17,7 @@ use crate::retention::PROTECTED_AGE;
 use crate::service::AuditService;
 
 /// Must be shorter than a client's timeout for one node, so that the client gets the error.
-/// The archiver first waits three seconds for a signed checkpoint.
-const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(7);
+const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(4);
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to delete the audit leaves below the index `before`.

@@ -223,6 +223,7 @@ impl AuditArchiver {
         let seen = Observation {
             size: head.tree.size(),
             signed: log.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.size),
+            wanted: self.service.handles.replica.archive_progress().wanted(),
             rank: if is_preferred { 0 } else { u32::try_from(earlier).unwrap_or(0) + 1 },
             backup_index: view::newest_backup(records)?.map_or(0, |backup| backup.index),
             series: self.first_series.wrapping_add(weeks),

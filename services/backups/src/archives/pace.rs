@@ -20,6 +20,8 @@ pub(super) struct Observation {
     pub(super) size: u64,
     /// The size of the newest signed checkpoint.
     pub(super) signed: u64,
+    /// Pruning waits for the records below this index.
+    pub(super) wanted: u64,
     /// 0 on the preferred node, and otherwise the node's place in the order of taking over.
     pub(super) rank: u32,
     /// The log index of the newest full backup. Each one prompts a check of the whole archive.
@@ -74,6 +76,8 @@ impl Pace {
         }
         let (since, due) = self.pending?;
         let delay = match seen.rank {
+            // `audit prune` waits only a few seconds for these records.
+            0 if seen.wanted > self.archived => Duration::ZERO,
             0 => SIGNING_DELAY,
             rank => TAKEOVER_DELAY + TAKEOVER_STAGGER * rank,
         };
@@ -134,6 +138,8 @@ mod tests {
 
     #[test]
     fn rounds_are_prompt_and_bounded() {
+        let awaited = Observation { size: 5, wanted: 5, ..Observation::default() };
+        assert!(Pace::default().step(Duration::ZERO, awaited).is_some(), "pruning waits");
         let works = |round: Round| Outcome::Archived(round.end);
         assert_eq!(rounds(0, |_| 5, works), [3], "an idle cluster writes nothing more");
         assert_eq!(rounds(2, |_| 5, works), [46]);
