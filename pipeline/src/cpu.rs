@@ -21,14 +21,15 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{Credential, Error, RequestContext};
 
-/// The estimate for one step of a request whose cost is unknown.
+/// The assumed processor time of one step, which is one poll of a request that has no estimate.
 const STEP_ESTIMATE: Duration = Duration::from_millis(1);
 /// A job of this length needs a processor of its own. Many at once would all miss their deadlines.
 const LONG_JOB: Duration = Duration::from_secs(1);
-/// A job of this length needs two, because they may be two threads of one core.
+/// A job of this length needs two processors, because they may be hardware threads of one core.
 const VERY_LONG_JOB: Duration = Duration::from_millis(2_500);
 
-/// The two kinds have separate queues, so that no administrative request waits behind a long batch.
+/// Cryptographic operations and the steps of other requests have separate queues, so that no
+/// administrative request waits behind a long batch.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 enum WorkKind {
     Operation,
@@ -56,7 +57,7 @@ impl JobQueues {
             credential: if request.credential == Credential::None {
                 QueueOwner::Source(request.origin.source, kind)
             } else {
-                QueueOwner::Credential(request.credential.digest(), kind)
+                QueueOwner::Credential(request.credential.queue_key(), kind)
             },
             namespace: Some(QueueOwner::Namespace(request.namespace.clone(), kind)),
         }
@@ -92,7 +93,8 @@ struct QueueLoad {
 }
 
 impl QueueLoad {
-    /// Whether a job may join. Half of its time must be left for errors of the estimates.
+    /// Whether a job may join. If it has to wait, it must be expected to finish within half of
+    /// `time_left`, because the estimates are rough.
     fn admits(&self, estimate: Duration, time_left: Duration) -> bool {
         self.jobs < self.slots
             || (self.backlog / self.slots + estimate).mul_f64(self.slowdown) <= time_left / 2
@@ -108,7 +110,7 @@ struct QueueEntry {
     slot: Option<(OwnedSemaphorePermit, Instant)>,
 }
 
-/// The right to run one job. Drop it as soon as the job is done.
+/// Permission to run one job on a thread of its own. Drop it as soon as the job is done.
 #[derive(Clone, Debug)]
 pub(crate) struct CpuSlot {
     _held: Arc<(QueueEntry, Option<QueueEntry>, Option<OwnedSemaphorePermit>)>,
@@ -124,7 +126,7 @@ impl CpuSlot {
         CURRENT_SLOT.try_with(|_| ()).is_ok()
     }
 
-    /// Runs one step of the job beside the runtime's workers.
+    /// Runs one poll of the job without blocking the runtime's other tasks.
     pub(crate) fn run<T>(&self, step: impl FnOnce() -> T) -> T {
         CURRENT_SLOT.sync_scope(self.clone(), || blocking(step))
     }
@@ -194,7 +196,7 @@ impl CpuQueues {
         Ok(CpuSlot { _held: Arc::new((credential, namespace, processors)) })
     }
 
-    /// Waits in the order of arrival. Each namespace has only a few jobs here.
+    /// Waits until the node's limit on long jobs admits this one, in the order of arrival.
     async fn take_processors(
         &self,
         estimate: Duration,

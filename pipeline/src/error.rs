@@ -309,7 +309,8 @@ impl Error {
         }
     }
 
-    /// Whether the node lacked time for the request, and so has none for an audit record either.
+    /// Whether the node was too busy for the request. Such failures are only counted, because an audit
+    /// record for each would add to the load.
     pub(crate) fn is_overload(&self) -> bool {
         matches!(self.detail(), Some(ErrorDetail::Overloaded | ErrorDetail::Deadline))
     }
@@ -320,7 +321,8 @@ impl Error {
             .with_detail(ErrorDetail::Overloaded)
     }
 
-    /// The error for a request that changed no key or rule, and missed its deadline under a working leader.
+    /// The error for a request that missed its deadline although the cluster has a leader. Clients retry
+    /// it, so do not return it for a change that may have been committed.
     pub fn deadline_passed() -> Self {
         let message = "the request did not finish in time, because the leader is busy or a disk is \
                        slow: try again later, or with a smaller batch";

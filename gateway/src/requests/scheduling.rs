@@ -40,11 +40,15 @@ fn ends_access(action: Action) -> bool {
     action.guarded_right().is_some_and(Right::revokes)
         || matches!(
             action,
-            A::Logout | A::RevokeToken | A::RevokeJoinToken | A::RetireGrant | A::DeleteIssuer
-        )
-        || matches!(
-            action,
-            A::RevokeIssued | A::RevokeThroughAcme | A::FreezeNamespace | A::RemoveNode
+            A::Logout
+                | A::RevokeToken
+                | A::RevokeJoinToken
+                | A::RetireGrant
+                | A::DeleteIssuer
+                | A::RevokeIssued
+                | A::RevokeThroughAcme
+                | A::FreezeNamespace
+                | A::RemoveNode
         )
 }
 
@@ -53,8 +57,17 @@ fn is_cheap(action: Action) -> bool {
     use Action as A;
     matches!(
         action,
-        A::Login | A::Authenticate | A::CatchUp | A::ShowSelf | A::ShowCluster | A::Record
-    ) || matches!(action, A::CreateKey | A::ShowKey | A::ShowPublicKey | A::ShowTransitKey)
+        A::Login
+            | A::Authenticate
+            | A::CatchUp
+            | A::ShowSelf
+            | A::ShowCluster
+            | A::Record
+            | A::CreateKey
+            | A::ShowKey
+            | A::ShowPublicKey
+            | A::ShowTransitKey
+    )
 }
 
 /// The lookups and approvals that precede a revocation, and the changes that restrict access.
@@ -62,14 +75,24 @@ fn helps_in_incident(action: Action) -> bool {
     use Action as A;
     matches!(
         action,
-        A::ListTokens | A::ShowToken | A::ShowPrincipalNames | A::ListBindings | A::ListGrants
-    ) || matches!(
-        action,
-        A::ListMachines | A::ShowMachine | A::ListAccessKeys | A::ListClientCertificates
-    ) || matches!(
-        action,
-        A::RequestApproval | A::ListApprovals | A::ShowApproval | A::ApproveRequest
-    ) || matches!(action, A::ExecuteApproval | A::ShowNamespace | A::UpdateNamespace | A::PutPolicy)
+        A::ListTokens
+            | A::ShowToken
+            | A::ShowPrincipalNames
+            | A::ListBindings
+            | A::ListGrants
+            | A::ListMachines
+            | A::ShowMachine
+            | A::ListAccessKeys
+            | A::ListClientCertificates
+            | A::RequestApproval
+            | A::ListApprovals
+            | A::ShowApproval
+            | A::ApproveRequest
+            | A::ExecuteApproval
+            | A::ShowNamespace
+            | A::UpdateNamespace
+            | A::PutPolicy
+    )
 }
 
 #[test]

@@ -122,7 +122,7 @@ impl AuditCommitter {
         self.check_disk_space()?;
         let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
         let [credential, namespace, total] = [
-            self.credential_shares.of(&request.credential.digest()),
+            self.credential_shares.of(&request.credential.queue_key()),
             self.namespace_shares.of(&request.namespace),
             &self.capacity,
         ]

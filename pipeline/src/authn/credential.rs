@@ -58,8 +58,8 @@ pub enum Credential {
 }
 
 impl Credential {
-    /// A number that is the same for all requests with this credential, for sharing capacity fairly.
-    pub(crate) fn digest(&self) -> u64 {
+    /// Returns a hash that groups the requests with this credential, so that their load can be limited.
+    pub(crate) fn queue_key(&self) -> u64 {
         let hash = |value: &dyn Fn(&mut DefaultHasher)| {
             let mut hasher = DefaultHasher::new();
             value(&mut hasher);

@@ -370,7 +370,7 @@ impl<'a> AuthorizationContext<'a> {
         let mut checks = self.checks.borrow_mut();
         let mut mentions = AttributeSet::default();
         for caller in self.caller.with_ancestors() {
-            self.add_cost(Duration::ZERO)?;
+            self.check_cost()?;
             let verdict = self.verdict(resource, caller, right, context);
             self.view.cost.update(|cost| cost + EVALUATION_COST * verdict.evaluated);
             mentions = mentions | verdict.mentions;
@@ -481,14 +481,19 @@ impl<'a> AuthorizationContext<'a> {
 }
 
 impl AuthorizationContext<'_> {
-    /// Adds the estimated processor time of some work, before that work starts. An error means that
-    /// the work must not start yet: the pipeline will run the read again, in a slot of its own.
+    /// Adds to the request's estimated processor time. Call this before the work that it estimates, and
+    /// return its error: the pipeline then waits for a CPU slot, and authorizes the request again.
     pub fn add_cost(&self, cost: Duration) -> Result<(), Error> {
         self.view.cost.update(|total| total + cost);
+        self.check_cost()
+    }
+
+    /// Stops an authorization that has become too expensive to run without a CPU slot.
+    pub(crate) fn check_cost(&self) -> Result<(), Error> {
         if self.view.cost.get() > self.view.cost_max { Err(Error::Superseded) } else { Ok(()) }
     }
 
-    /// Notes that an item's input may be processed `count` times, once for each key version.
+    /// Notes that an item may be tried with `count` key versions, each of which processes its whole input.
     pub fn note_input_passes(&self, count: u32) {
         self.view.input_passes.update(|passes| passes.max(count));
     }

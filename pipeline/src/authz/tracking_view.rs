@@ -30,9 +30,9 @@ pub(crate) struct TrackingView<'a> {
     valid_until: Cell<Option<Time>>,
     /// The estimated processor time of the request so far.
     pub(crate) cost: Cell<Duration>,
-    /// How often the operation may read its input.
+    /// The most key versions that one item may be tried with. Each of them processes the whole input.
     pub(crate) input_passes: Cell<u32>,
-    /// Above this cost, the request must be authorized again in a slot of its own.
+    /// Above this cost, the request must be authorized again in a CPU slot.
     pub(crate) cost_max: Duration,
 }
 

@@ -30,15 +30,16 @@ use crate::{
 /// this many.
 const TAGS_MAX: usize = 64;
 
-/// An operation that costs more runs in a slot of its own. Moving it there costs a tenth of this.
+/// An operation whose estimated processor time exceeds this needs a CPU slot.
 const CHEAP_COST_MAX: Duration = Duration::from_micros(300);
-/// Below this cost, a wrong estimate is no reason to queue again.
+/// An operation that turns out to cost much more than estimated queues again, unless it costs less than this.
 const READMISSION_COST_MIN: Duration = Duration::from_millis(100);
 /// The approximate processor time for each KiB of input.
 const KIB_COST: Duration = Duration::from_micros(1);
 /// An older authorization is repeated before the commit, because the state machine limits its age.
 const DECISION_RENEWAL_AGE: Span = Span(1_000);
-/// Every node validates each entry of a read set, so a request with more keeps its slot until then.
+/// A request whose read set has more entries keeps its CPU slot until the commit, because every node
+/// must validate each entry.
 const CHEAP_READ_SET_MAX: usize = 64;
 
 /// The properties of a cryptographic operation's input that are needed to authorize it, audit it
@@ -71,9 +72,9 @@ struct DecisionInput<'a, 'r> {
     rules: PermitRules,
     aad: &'a [&'a [u8]],
     read: Reader<'r>,
-    /// The cost of one pass over the input.
+    /// The estimated processor time to process the request's input once.
     input_cost: Duration,
-    /// If the cost exceeds this, the decision is incomplete and only its cost is valid.
+    /// Authorization stops early above this cost. Only the `cost` of such a decision may be used.
     cost_max: Duration,
 }
 
@@ -414,7 +415,7 @@ fn record_outcome<T>(
     Ok(())
 }
 
-/// Runs one step of an operation: beside the runtime's workers if it has a slot, and otherwise on one.
+/// Runs `step` in the operation's CPU slot, or directly on this worker thread if it has none.
 fn in_slot<T>(slot: Option<&CpuSlot>, step: impl FnOnce() -> T) -> T {
     match slot {
         Some(slot) => slot.run(step),
@@ -423,7 +424,8 @@ fn in_slot<T>(slot: Option<&CpuSlot>, step: impl FnOnce() -> T) -> T {
 }
 
 /// Runs a step that uses keys, and then erases the key schedules that ciphers leave on the stack.
-/// Erasing much would be a noticeable part of a cheap operation, which also needs little stack.
+/// This is like `crypto::stack::erase_after`, on which this crate must not depend. It erases less after a
+/// cheap operation, which uses little stack and would otherwise be slowed down.
 fn erasing_stack<T>(is_expensive: bool, step: &mut dyn FnMut() -> T) -> T {
     // Through `black_box`, the step cannot be inlined into this frame, which is not erased.
     let result = std::hint::black_box(step)();

@@ -301,8 +301,8 @@ impl CallerRequests {
             return Err(Error::Internal(format!("{action} requested the wrong kind of permit")));
         }
         authz.authorize_request(aad, &mut |authz| read(authz))?;
-        // An incomplete decision must not use up the quota.
-        authz.add_cost(std::time::Duration::ZERO)?;
+        // An authorization that will be repeated in a CPU slot must not charge the quota yet.
+        authz.check_cost()?;
         let resource = authz.resource();
         if let Some((namespace, right)) = resource.scope.namespace().zip(action.used_right())
             && !dry_run

@@ -102,8 +102,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        // Raft needs only the term and the candidate on disk. That the candidate has won may wait for
-        // its first entry, which saves two syncs on the leader and then two on each follower.
+        // Raft needs only the term and the candidate on disk. The flag that says that the candidate
+        // has won is written with its first entry, which saves two syncs on the leader and on each follower.
         if self.read_vote().await?.is_some_and(|stored| stored.leader_id() == vote.leader_id()) {
             self.log.save_vote_lazily(encode(vote));
             return Ok(());

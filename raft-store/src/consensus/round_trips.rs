@@ -46,7 +46,7 @@ impl RoundTrips {
         self.syncs().insert(member, sync_time);
     }
 
-    /// Returns how long a member's latest sync for this leader took, or zero if it never led.
+    /// Returns the time of a member's latest sync, or zero if this node has never sent it entries.
     pub(crate) fn sync_time(&self, member: u64) -> Duration {
         self.syncs().get(&member).copied().unwrap_or_default()
     }

@@ -20,7 +20,7 @@ impl VotePause {
         Self { election_timeout, end: Mutex::default() }
     }
 
-    /// Gives back the part of the timeout that a write has used up.
+    /// Pauses pre-votes for as long as the write of a vote took, up to one election timeout.
     pub(crate) fn record_write(&self, time: Duration) {
         *self.end() = Some(Instant::now() + time.min(self.election_timeout));
     }

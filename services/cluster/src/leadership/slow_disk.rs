@@ -51,7 +51,7 @@ impl Leadership {
         is_much_slower(replica.sync_time(node), replica.sync_time(self.handles.local.node_id()))
     }
 
-    /// The background task.
+    /// Polls this node's sync time, and updates its warning, its readiness and the leadership.
     pub(crate) async fn watch_disk(self, condition: NodeCondition) {
         let replica = &self.handles.replica;
         let mut slow_since = None;
@@ -73,7 +73,8 @@ impl Leadership {
                 )
             });
             condition.warnings().report(WarningKind::SlowDisk, problem.map_or(Ok(()), Err));
-            // Some requests need this node's own state, even though the leader serves them.
+            // A node that cannot apply entries must become unready. It still forwards requests, but it looks
+            // up aliases and access keys in its own state first.
             let delay =
                 apply_delay.update(replica.applied_index(), replica.lag().unwrap_or(0), now);
             condition.set_stalled(is_slow && delay >= APPLY_DELAY_MAX);
@@ -97,7 +98,8 @@ impl Leadership {
         }
     }
 
-    /// A voter that has not stored `sent_index` yet may have become as slow as this node.
+    /// Whether a majority of the voters syncs much faster than `own`. A voter counts only if it has stored
+    /// the log up to `sent_index`, because its last measured sync time may otherwise be outdated.
     fn is_slower_than_quorum(
         &self,
         own: Duration,

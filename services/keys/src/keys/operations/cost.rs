@@ -1,6 +1,6 @@
 //! Estimates the processor time of an operation, to decide where it runs and whether it is admitted.
 //!
-//! The figures are those of a typical server. The pipeline corrects them by what it measures.
+//! The figures are rough. While a queue is busy, the pipeline corrects them by the times that it measures.
 
 use std::time::Duration;
 

@@ -15,6 +15,7 @@ use wrapping::KeyBinding;
 use super::select_versions::{UsableVersion, needs_material};
 use crate::keys::KeyService;
 
+/// How much `KeyAccess::work` is done between two checks of the deadline.
 const WORK_BETWEEN_CHECKS: u32 = 1_024;
 
 /// Unwraps keys for one request. Creating it consumes a `Permit`, which proves that the request was
@@ -23,7 +24,7 @@ pub(crate) struct KeyAccess<'a> {
     keys: &'a KeyService,
     deadline: Instant,
     unwrapped_keys: BTreeMap<(KeyId, Version), Result<Arc<Key>, Error>>,
-    /// The work since the deadline was checked, in symmetric operations.
+    /// The operations since the deadline was last checked. An asymmetric one counts as 64.
     work: u32,
 }
 
