@@ -21,6 +21,8 @@ File = str | os.PathLike[str]
 PORT = 8443
 LOCAL = f"https://127.0.0.1:{PORT}"
 NAMESPACE = re.compile("[a-z0-9][a-z0-9-]{0,62}")
+REQUEST_ID_PREFIX_MAX = 95
+"""A node replaces a request id of more than 128 characters, and the client adds a dot and 32 random ones."""
 CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
@@ -83,6 +85,17 @@ def checked_namespace(name: str | None, environment: Mapping[str, str] = os.envi
     if name and not NAMESPACE.fullmatch(name):
         raise ConfigurationError(f"a namespace must be 1 to 63 lowercase letters, digits or hyphens, not {name!r}")
     return name or None
+
+
+def checked_request_id_prefix(prefix: str) -> str:
+    """The prefix, if a node keeps the request ids that begin with it."""
+    if not isinstance(prefix, str):
+        raise TypeError(f"prefix must be str, not {type(prefix).__name__}")
+    if not re.fullmatch(f"[!-~]{{1,{REQUEST_ID_PREFIX_MAX}}}", prefix):
+        raise ConfigurationError(
+            f"a request id prefix must be 1 to {REQUEST_ID_PREFIX_MAX} visible ASCII characters, without spaces"
+        )
+    return prefix
 
 
 def certificate_files(chain: File | None, key: File | None, environment: Mapping[str, str]) -> list[Path]:

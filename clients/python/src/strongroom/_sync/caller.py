@@ -19,7 +19,7 @@ from .._local import ProcessLocal
 from .._reloading import Reloading
 from .._request import LOGIN, Answer, DryRun, PendingImport, Request, path_in, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
-from .._settings import Settings, checked, checked_namespace, credential_file
+from .._settings import Settings, checked, checked_namespace, checked_request_id_prefix, credential_file
 from .._spread import LoadBalancer
 from ..problems import ConfigurationError, UnexpectedAnswer, Unreachable
 from .pool import Pool
@@ -75,6 +75,7 @@ class Caller:
         self._namespace = checked_namespace(namespace)
         self._limits = Limits(deadline, attempt_timeout)
         self._check_request_id = check_request_id
+        self._request_id_prefix = ""
         self._answered_last = [0]
         self._pending_imports: dict[object, PendingImport] = {}
         nodes = len(self._addresses)
@@ -103,6 +104,15 @@ class Caller:
             raise ConfigurationError("the namespace name must not be empty")
         other = copy.copy(self)
         other._namespace = checked_namespace(name)
+        return other
+
+    def with_request_id_prefix(self, prefix: str) -> Self:
+        """The same client with request ids of the form `prefix.random`, which the audit log records.
+
+        The prefix must be 1 to 95 visible ASCII characters, and replaces an earlier one. Both share their connections.
+        """
+        other = copy.copy(self)
+        other._request_id_prefix = f"{checked_request_id_prefix(prefix)}."
         return other
 
     def close(self) -> None:
@@ -241,7 +251,7 @@ class Caller:
         timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
         url = self._addresses[node] + path_in(self._namespace, request.path)
         # From the system's generator: forked workers may share the state of any other.
-        request_id = secrets.token_hex(16)
+        request_id = self._request_id_prefix + secrets.token_hex(16)
         bearer = {"Authorization": f"Bearer {token}"} if token else {}
         headers = {**bearer, **request.headers, "X-Request-Id": request_id}
         with self._pool.borrow() as connection:
@@ -262,7 +272,7 @@ class Caller:
 
     def _verify_request_id(self, response: httpx.Response, sent: str) -> None:
         # A proxy's own error page has no id, and some proxies add theirs beside the node's.
-        echoed = response.headers.get_list("X-Request-Id", split_commas=True)
+        echoed = response.headers.get("X-Request-Id")
         if self._check_request_id and echoed and sent not in echoed:
             raise UnexpectedAnswer(
                 f"the response does not belong to request {sent}: it has another X-Request-Id. "

@@ -17,10 +17,12 @@ class Uses(Caller):
     def _use[T](self, key: str, verb: str, item: object, kind: type[T]) -> T:
         return self._ask(Request.use(key_path(key, verb), item), kind)
 
-    def _batch[T](self, kind: type[T], key: str, verb: str, items: Sequence[object]) -> list[T | Problem]:
+    def _batch[T](self, kind: type[T], key: str | None, verb: str, items: Sequence[object]) -> list[T | Problem]:
+        """Without `key`, each item names its own."""
+        path = f"/v1{verb}" if key is None else key_path(key, verb)
         results: list[T | Problem] = []
         for part in split(items, BODY_MAX[verb]):
-            results += self._part(kind, key_path(key, verb), part, len(results))
+            results += self._part(kind, path, part, len(results))
         return results
 
     def _part[T](self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
