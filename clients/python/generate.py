@@ -23,7 +23,8 @@ REPLACED = [
     (r"\bawait ", ""),
     (r"\basync (def|with|for)\b", r"\1"),
     (r"\b__a(enter|exit)__\b", r"__\1__"),
-    (r"\ba(close|iter_raw)\b", r"\1"),
+    (r"\baclosing, ", ""),
+    (r"\ba(close|closing)\b", r"\1"),
     (r"\bAsync([A-Z])", r"\1"),
 ]
 

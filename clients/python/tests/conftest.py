@@ -11,7 +11,7 @@ import pytest
 import trustme
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 
-from strongroom import AsyncClient, AsyncEnvelope, Client
+from strongroom import AsyncClient, Client
 
 DEV = "STRONGROOM_DEV"
 """The data directory of a running `strongroom dev`. The tests change its cluster."""
@@ -41,7 +41,7 @@ class Blocking:
                 return await result if inspect.isawaitable(result) else result
 
             result = self._portal.call(run)
-            return Blocking(self._portal, result) if isinstance(result, AsyncClient | AsyncEnvelope) else result
+            return Blocking(self._portal, result) if type(result).__name__.startswith("Async") else result
 
         return call
 

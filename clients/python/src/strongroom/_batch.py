@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ._encoding import decode, encode
+from ._encoding import BYTES_TYPES, decode, encode, reader
 from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign
 from .problems import Problem, TooLarge, UnexpectedAnswer
 
@@ -24,10 +24,10 @@ def items_of[Item: (Encrypt, Decrypt, Reencrypt, Sign, MakeMac)](
     """The items of a batch, where bytes stand for an item without options."""
     items = []
     for at, item in enumerate(given):
-        if isinstance(item, bytes | bytearray | memoryview):
-            items.append(kind(item))
-        elif isinstance(item, kind):
+        if isinstance(item, kind):
             items.append(item)
+        elif isinstance(item, BYTES_TYPES):
+            items.append(kind(item))
         else:
             raise TypeError(f"item {at} of the batch must be {kind.__name__} or bytes, not {type(item).__name__}")
     return items
@@ -52,10 +52,10 @@ def results_of[T](kind: type[T], document: object, count: int, first: int) -> li
     results = decode(dict[str, Any], document).get("results")
     if not isinstance(results, list) or len(results) != count:
         raise UnexpectedAnswer(f"the response to a batch of {count} items does not contain {count} results")
-    found = decode(list[dict[str, Any]], results)
+    read = reader(kind)
     return [
-        problem_of(decode(dict[str, Any], it["problem"]), first) if "problem" in it else decode(kind, it)
-        for it in found
+        problem_of(decode(dict[str, Any], it["problem"]), first) if type(it) is dict and "problem" in it else read(it)
+        for it in results
     ]
 
 

@@ -1,66 +1,86 @@
-"""How the blocking client waits. `_nonblocking` has the same names for the `async` client."""
+"""How the blocking client waits. `_nonblocking` has the same names for the `async` client.
 
-import math
+gevent may patch the standard library at any time, even after a client's first call. Everything that blocks is
+therefore looked up in its module at the moment of waiting, and is not kept.
+"""
+
 import queue
-import ssl
-import threading
+import select
+import socket
 import time
-from asyncio import AbstractEventLoop
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+lazy from asyncio import AbstractEventLoop
 
-sleep = time.sleep
-LEFT_MIN = 0.001
-"""A timeout of 0 would mean not to wait at all."""
-
-
-class _Limit(threading.local):
-    until: float = math.inf
+WAIT_SECONDS_MAX = 3600.0
+"""A queue rejects an infinite timeout."""
 
 
-_limit = _Limit()
-
-
-@contextmanager
-def fail_after(seconds: float) -> Iterator[None]:
-    """Each `PunctualSocket` and `Semaphore` that this thread waits for times out when these seconds are over."""
-    outer = _limit.until
-    try:
-        _limit.until = time.monotonic() + seconds
-        yield
-    finally:
-        _limit.until = outer
+def sleep(seconds: float) -> None:
+    """Wait for this long."""
+    time.sleep(seconds)
 
 
 def event_loop() -> AbstractEventLoop | None:
-    """Blocking sockets and locks are bound to no loop."""
+    """Blocking semaphores are bound to no loop."""
     return None
 
 
+def resolve(host: str, port: int, _seconds: float) -> Sequence[tuple[Any, ...]]:
+    """The results of `getaddrinfo`, which cannot be given a time limit."""
+    return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+
+def wait_for_socket(tcp: socket.socket, seconds: float, *, to_write: bool = False) -> bool:
+    """Return whether the socket became ready within `seconds`."""
+    # `select` fails for descriptors above 1,023, but Windows has no `poll`.
+    if not hasattr(select, "poll"):
+        return any(select.select([] if to_write else [tcp], [tcp] if to_write else [], [tcp], seconds))
+    poll = select.poll()
+    poll.register(tcp, select.POLLOUT if to_write else select.POLLIN)
+    return bool(poll.poll(seconds * 1000))
+
+
 class Semaphore:
-    """Built on `SimpleQueue`: an interrupt can leave the internal lock of `threading.Semaphore` held."""
+    """Serves its waiters in order. It has no lock, which an interrupt could leave held."""
 
     def __init__(self, permits: int) -> None:
-        self._permits: queue.SimpleQueue[None] = queue.SimpleQueue()
-        for _ in range(permits):
-            self._permits.put(None)
+        self._permits = deque([None] * permits)
+        self._waiters: deque[queue.SimpleQueue[None]] = deque()
 
-    def __enter__(self) -> None:
-        left = max(_limit.until - time.monotonic(), LEFT_MIN)
+    def acquire(self, until: float) -> bool:
+        """Return whether a permit was taken before the monotonic time `until`."""
+        if not self._waiters and self._take():
+            return True
+        waiter: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._waiters.append(waiter)
         try:
-            self._permits.get(timeout=None if left == math.inf else left)
-        except queue.Empty:
-            raise TimeoutError from None
+            while not (self._waiters[0] is waiter and self._take()):
+                if (left := until - time.monotonic()) <= 0:
+                    return False
+                with suppress(queue.Empty):
+                    waiter.get(timeout=min(left, WAIT_SECONDS_MAX))
+            return True
+        finally:
+            self._waiters.remove(waiter)
+            self._wake_first()
 
-    def __exit__(self, *_: object) -> None:
-        self._permits.put(None)
+    def release(self) -> None:
+        """Return a permit."""
+        self._permits.append(None)
+        self._wake_first()
 
+    def _take(self) -> bool:
+        try:
+            self._permits.pop()
+        except IndexError:
+            return False
+        return True
 
-class PunctualSocket(ssl.SSLSocket):
-    """`httpx` gives each step a timeout of its own. Here it is no longer than what `fail_after` leaves."""
-
-    def settimeout(self, value: float | None) -> None:
-        """Called before every step."""
-        left = max(_limit.until - time.monotonic(), LEFT_MIN)
-        limit = left if value is None else min(value, left)
-        super().settimeout(None if limit == math.inf else limit)
+    def _wake_first(self) -> None:
+        if self._permits and self._waiters:
+            # Another thread may have removed the last waiter since the check.
+            with suppress(IndexError):
+                self._waiters[0].put(None)

@@ -1,18 +1,31 @@
 """From Python values to the JSON of the API and back. Bytes are base64, durations are text such as `24h`."""
 
-import base64
 import binascii
 import functools
-import json
+import math
 import re
 import types
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields, is_dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
+import msgspec.json
+
 from .problems import UnexpectedAnswer
 
+Converter = Callable[[Any], Any]
+
+BYTES_TYPES = (bytes, bytearray, memoryview)
+JSON_TYPES = frozenset([bytes, str, int, bool, types.NoneType])
+"""What msgspec writes as the API expects it."""
+BASE_TYPES: list[tuple[Any, Callable[[Any], object]]] = [
+    (bool | None, lambda value: value),
+    (BYTES_TYPES, bytes),
+    (str, str.__str__),
+    (int, int),
+    (float, float),
+]
 MILLISECOND = timedelta(milliseconds=1)
 UNITS = {
     "ms": MILLISECOND,
@@ -31,18 +44,23 @@ class TakesBytes:
 
     def __post_init__(self) -> None:
         kind: type = type(self)
-        for name, (hint, _) in _hints(kind).items():
+        for name, is_optional in _bytes_fields(kind):
             value = getattr(self, name)
-            if hint is bytes or (hint == bytes | None and value is not None):
+            if type(value) is not bytes and not (is_optional and value is None):
                 only_bytes(**{name: value})
                 # A generator may refill one buffer for each item of a batch.
                 object.__setattr__(self, name, bytes(value))
 
 
+@functools.cache
+def _bytes_fields(kind: type) -> list[tuple[str, bool]]:
+    return [(name, hint is not bytes) for name, (hint, _) in _hints(kind).items() if hint in (bytes, bytes | None)]
+
+
 def only_bytes(**values: object) -> dict[str, object]:
     """These arguments, if all are bytes. Text that happens to be base64 would be taken for other bytes."""
     for name, value in values.items():
-        if not isinstance(value, bytes | bytearray | memoryview):
+        if not isinstance(value, BYTES_TYPES):
             advice = f": pass its `{name}`" if isinstance(getattr(value, name, None), bytes) else ""
             raise TypeError(f"{name} must be bytes, not {type(value).__name__}{advice}")
     return values
@@ -50,7 +68,15 @@ def only_bytes(**values: object) -> dict[str, object]:
 
 def encode(body: object) -> bytes:
     """A request body. Fields of a dataclass that are `None` or `False` are left out."""
-    return json.dumps(_plain(body), separators=(",", ":"), allow_nan=False).encode()
+    return msgspec.json.encode(_plain(body))
+
+
+def parse(content: bytes) -> Any:
+    """A JSON document. Raises `ValueError` for anything else."""
+    try:
+        return msgspec.json.decode(content)
+    except msgspec.DecodeError, RecursionError:
+        raise ValueError("the content is not JSON") from None
 
 
 def without_none[T](values: Mapping[str, T | None]) -> dict[str, T]:
@@ -61,7 +87,7 @@ def without_none[T](values: Mapping[str, T | None]) -> dict[str, T]:
 def given_fields(item: object) -> dict[str, object]:
     """The fields of a dataclass that `encode` sends."""
     kind: type = type(item)
-    return given(**{name: getattr(item, name) for name in _hints(kind)})
+    return {name: value for name in _hints(kind) if (value := getattr(item, name)) is not None and value is not False}
 
 
 def given(**values: object) -> dict[str, object]:
@@ -69,19 +95,26 @@ def given(**values: object) -> dict[str, object]:
     return {name: value for name, value in values.items() if value is not None and value is not False}
 
 
-def _plain(value: object) -> Any:
+def _plain(value: object) -> object:
+    """The value in types that msgspec writes as the API expects them."""
+    if isinstance(value, TakesBytes):
+        value = given_fields(value)
     match value:
-        case bytes() | bytearray() | memoryview():
-            return base64.b64encode(value).decode()
+        case dict() | Mapping():
+            return {name: item if type(item) in JSON_TYPES else _plain(item) for name, item in value.items()}
+        case list() | tuple():
+            return [item if type(item) in JSON_TYPES else _plain(item) for item in value]
         case timedelta() | datetime():
             return _time(value)
-        case Mapping():
-            return {name: _plain(item) for name, item in value.items()}
-        case list() | tuple():
-            return [_plain(item) for item in value]
+        case float() if not math.isfinite(value):
+            raise ValueError("a number must be finite")
     if is_dataclass(value) and not isinstance(value, type):
         return _plain(given_fields(value))
-    return value
+    # msgspec rejects subclasses, and would write other types in formats of its own.
+    for base, convert in BASE_TYPES:
+        if isinstance(value, base):
+            return convert(value)
+    raise TypeError(f"a {type(value).__name__} cannot be sent as JSON")
 
 
 def _time(value: timedelta | datetime) -> str:
@@ -94,8 +127,27 @@ def _time(value: timedelta | datetime) -> str:
 
 def decode[T](kind: type[T], document: object) -> T:
     """A JSON document as `kind`. Fields that `kind` does not have are ignored. No error contains a value."""
-    typed: T = _typed(kind, document, getattr(kind, "__name__", "answer"))
-    return typed
+    return reader(kind)(document)
+
+
+def reader[T](kind: type[T]) -> Callable[[object], T]:
+    """`decode` for many documents of one kind."""
+    hint: Any = kind
+    convert = _converter(hint)
+
+    def read(document: object) -> T:
+        try:
+            typed: T = convert(document)
+            return typed
+        except _Mismatch as mismatch:
+            message = f"{getattr(kind, '__name__', 'answer')}{mismatch}"
+        raise UnexpectedAnswer(message)
+
+    return read
+
+
+class _Mismatch(Exception):
+    """Its text is the path to a wrong value, and what is wrong. Each enclosing value adds to the front of the path."""
 
 
 @functools.cache
@@ -105,43 +157,69 @@ def _hints(kind: type) -> dict[str, tuple[Any, bool]]:
     return {of.name: (hints[of.name], of.default is of.default_factory is MISSING) for of in fields(kind)}
 
 
-def _typed(hint: Any, value: Any, place: str) -> Any:
-    origin = get_origin(hint)
+@functools.cache
+def _converter(hint: Any) -> Converter:
+    """A function that checks a JSON value and converts it. Inspecting the type for each value would be slow."""
+    origin, arguments = get_origin(hint), get_args(hint)
     if hint in (Any, object):
-        return value
+        return lambda value: value
     if origin in (types.UnionType, Union):
-        inner = next(part for part in get_args(hint) if part is not types.NoneType)
-        return None if value is None else _typed(inner, value, place)
-    if origin is list and isinstance(value, list):
-        return [_typed(get_args(hint)[0], item, f"{place}[{at}]") for at, item in enumerate(value)]
-    if origin is dict and isinstance(value, dict):
-        return {name: _typed(get_args(hint)[1], item, f"{place}.{name}") for name, item in value.items()}
-    if is_dataclass(hint) and isinstance(hint, type) and isinstance(value, dict):
-        return _fields(hint, value, place)
-    if hint in TEXTS and isinstance(value, str):
-        value = TEXTS[hint](value)
+        inner = _converter(next(part for part in arguments if part is not types.NoneType))
+        return lambda value: None if value is None else inner(value)
+    if origin in (list, dict):
+        return functools.partial(_collection, origin, _converter(arguments[-1]))
+    if is_dataclass(hint) and isinstance(hint, type):
+        return _dataclass_converter(hint)
     # A newer cluster may have more words.
-    expected = str if origin is Literal else hint
-    if isinstance(expected, type) and type(value) is expected:
+    expected, from_text = str if origin is Literal else hint, TEXTS.get(hint)
+
+    def convert(value: Any) -> Any:
+        if from_text and type(value) is str:
+            value = from_text(value)
+        if type(value) is not expected:
+            raise _Mismatch(f" is not of type {expected.__name__}")
         return value
-    raise UnexpectedAnswer(f"{place} is not of type {getattr(expected, '__name__', expected)}")
+
+    return convert
 
 
-def _fields(kind: type, value: dict[str, Any], place: str) -> Any:
+def _collection(origin: Any, convert: Converter, value: Any) -> Any:
+    if type(value) is not origin:
+        raise _Mismatch(f" is not of type {origin.__name__}")
     found = {}
-    for name, (hint, is_required) in _hints(kind).items():
-        # `from_` stands for `from`, which is a keyword.
-        if (key := name.removesuffix("_")) in value:
-            found[name] = _typed(hint, value[key], f"{place}.{name}")
-        elif is_required:
-            raise UnexpectedAnswer(f"{place}.{name} is missing")
-    return kind(**found)
+    for place, item in value.items() if origin is dict else enumerate(value):
+        try:
+            found[place] = convert(item)
+        except _Mismatch as mismatch:
+            raise _Mismatch(f".{place}{mismatch}" if origin is dict else f"[{place}]{mismatch}") from None
+    return found if origin is dict else list(found.values())
+
+
+def _dataclass_converter(kind: type) -> Converter:
+    # `from_` stands for `from`, which is a keyword.
+    plan = [(name, name.removesuffix("_"), _converter(hint), needed) for name, (hint, needed) in _hints(kind).items()]
+
+    def convert(value: Any) -> Any:
+        if type(value) is not dict:
+            raise _Mismatch(f" is not of type {kind.__name__}")
+        found = {}
+        for name, key, convert_field, is_required in plan:
+            if key in value:
+                try:
+                    found[name] = convert_field(value[key])
+                except _Mismatch as mismatch:
+                    raise _Mismatch(f".{name}{mismatch}") from None
+            elif is_required:
+                raise _Mismatch(f".{name} is missing")
+        return kind(**found)
+
+    return convert
 
 
 def _bytes(text: str) -> bytes | None:
     try:
-        return base64.b64decode(text, validate=True)
-    except binascii.Error, ValueError:
+        return binascii.a2b_base64(text, strict_mode=True)
+    except ValueError:
         return None
 
 

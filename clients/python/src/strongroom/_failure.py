@@ -4,8 +4,6 @@ import ssl
 from dataclasses import dataclass
 from enum import Enum, auto
 
-import httpx
-
 AUTHORITY_UNKNOWN = (2, 7, 18, 19, 20, 21)
 """OpenSSL's codes for a certificate that no trusted authority signed: `X509_V_ERR_...` in `x509_vfy.h`."""
 
@@ -27,26 +25,17 @@ class Failure:
 
     happened: Happened
     why: str
+    is_timeout: bool = False
 
 
-def judge(error: httpx.HTTPError | OSError, distrust: str) -> Failure:
+def judge(error: OSError, distrust: str, *, is_sent: bool) -> Failure:
     """What an error of the connection means. `distrust` is the text for a certificate of an unknown authority."""
     why = str(error) or type(error).__name__
-    if isinstance(error, httpx.ConnectError) and (refusal := tls_refusal(error)):
-        if isinstance(refusal, ssl.SSLCertVerificationError):
-            is_unknown = refusal.verify_code in AUTHORITY_UNKNOWN
-            why = distrust if is_unknown else f"the node's certificate was rejected: {refusal.verify_message}"
-        return Failure(Happened.HOPELESS, why)
-    if isinstance(error, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout | httpx.LocalProtocolError):
-        return Failure(Happened.NOTHING, why)
-    return Failure(Happened.UNKNOWN, why)
-
-
-def tls_refusal(error: BaseException | None) -> ssl.SSLError | None:
-    """Why TLS itself refused. A node that ends during the handshake is something else."""
-    while error is not None:
-        if isinstance(error, ssl.SSLError):
-            is_end = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
-            return None if is_end else error
-        error = error.__cause__ or error.__context__
-    return None
+    # A node that ends during the handshake has not refused it.
+    is_end = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
+    if is_sent or is_end or not isinstance(error, ssl.SSLError):
+        return Failure(Happened.UNKNOWN if is_sent else Happened.NOTHING, why, isinstance(error, TimeoutError))
+    if isinstance(error, ssl.SSLCertVerificationError):
+        is_unknown = error.verify_code in AUTHORITY_UNKNOWN
+        why = distrust if is_unknown else f"the node's certificate was rejected: {error.verify_message}"
+    return Failure(Happened.HOPELESS, why)

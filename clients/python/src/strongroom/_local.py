@@ -1,9 +1,9 @@
 """State that must not cross a `fork()` or move to another event loop: connections, locks and cached keys."""
 
 import os
-from asyncio import AbstractEventLoop
 from collections.abc import Callable
 from typing import NoReturn
+lazy from asyncio import AbstractEventLoop
 
 # The process id alone is not enough, because a descendant can get the id of an ancestor that has exited.
 # The hook alone is not enough, because servers that fork from C may not run it.

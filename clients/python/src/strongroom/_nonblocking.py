@@ -1,15 +1,61 @@
 """How the `async` client waits. `_blocking` has the same names for the other client."""
 
-import asyncio
+import socket
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+lazy import asyncio
 
-from anyio import Semaphore, fail_after, sleep
+lazy import anyio
 
-__all__ = ["Semaphore", "event_loop", "fail_after", "sleep"]
+
+async def sleep(seconds: float) -> None:
+    """Wait for this long."""
+    await anyio.sleep(seconds)
 
 
 def event_loop() -> asyncio.AbstractEventLoop | None:
-    """The loop that new connections and locks are bound to. Trio has none."""
+    """The loop that new semaphores are bound to. Trio has none."""
     try:
         return asyncio.get_running_loop()
     except RuntimeError:
         return None
+
+
+async def resolve(host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
+    """The results of `getaddrinfo`. Only a name needs a thread."""
+    with suppress(socket.gaierror):
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+    with anyio.fail_after(seconds):
+        return await anyio.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+
+async def wait_for_socket(tcp: socket.socket, seconds: float, *, to_write: bool = False) -> bool:
+    """Return whether the socket became ready within `seconds`."""
+    with anyio.move_on_after(seconds):
+        await (anyio.wait_writable if to_write else anyio.wait_readable)(tcp.fileno())
+        return True
+    return False
+
+
+class Semaphore:
+    """Serves its waiters in order."""
+
+    def __init__(self, permits: int) -> None:
+        self._permits = anyio.Semaphore(permits)
+
+    async def acquire(self, until: float) -> bool:
+        """Return whether a permit was taken before the monotonic time `until`."""
+        try:
+            self._permits.acquire_nowait()
+        except anyio.WouldBlock:
+            with anyio.move_on_after(until - time.monotonic()):
+                await self._permits.acquire()
+                return True
+            return False
+        return True
+
+    def release(self) -> None:
+        """Return a permit."""
+        self._permits.release()

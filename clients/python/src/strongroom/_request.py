@@ -1,16 +1,17 @@
 """One request and its answer, not bound to a connection."""
 
-import json
 import re
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, NamedTuple, Self, cast
+from typing import Any, NamedTuple, Self
 from urllib.parse import quote, urlencode
 
-from ._encoding import TakesBytes, encode
+from ._encoding import TakesBytes, encode, parse
+from ._http import Response
+from ._settings import VISIBLE_ASCII
 from .problems import ConfigurationError, Problem, StrongroomError, UnexpectedAnswer
 
 Option = str | int | bool | None
@@ -20,6 +21,12 @@ IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED, TOO_MANY = 401, 429
 BATCH_ITEM_SECONDS = 0.006
 LOGIN = "/v1/auth/login"
+JSON_BODY = {"Content-Type": "application/json"}
+METHOD = re.compile("[A-Za-z]+")
+PATH_PUNCTUATION = "/?%:@!$&'()*+,;=[]"
+ENCODED_PATH = re.compile(rf"/[\w.~{re.escape(PATH_PUNCTUATION)}-]*", re.ASCII)
+UNRESERVED = re.compile(r"[\w.~-]+", re.ASCII)
+RECEIPT_DIGITS_MAX = 20
 OPERATION = re.compile(r"/v1/(namespaces/[^/]+/)?(keys/.*|decrypt|random|hash)")
 OF_A_NAMESPACE = re.compile(
     r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines|client-certificates)(/.*)?"
@@ -36,7 +43,7 @@ class PendingImport(NamedTuple):
     expires_at: datetime
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Request:
     """A request that is not bound to a node yet."""
 
@@ -52,11 +59,17 @@ class Request:
     """Whether it is sent again after an attempt without an answer."""
     extra_seconds: float = 0.0
     """How much longer than usual a node may work on it."""
+    is_divisible: bool = False
+    """Whether it is a batch of several items."""
 
     def __post_init__(self) -> None:
-        # It follows the port of the address, and must not change it.
+        if ENCODED_PATH.fullmatch(self.path):
+            return
         if not self.path.startswith("/"):
             raise ConfigurationError(f"the path must begin with a slash, as in /v1/keys; got {self.path!r}")
+        if not self.path.isprintable():
+            raise ConfigurationError(f"the path must not contain control characters; got {self.path!r}")
+        self.path = quote(self.path, safe=PATH_PUNCTUATION)
 
     @classmethod
     def read(cls, path: str, query: Mapping[str, str] | None = None) -> Self:
@@ -66,7 +79,7 @@ class Request:
     @classmethod
     def use(cls, path: str, body: object) -> Self:
         """A use of a key. It changes nothing, so it may be repeated as it is."""
-        return cls("POST", path, encode(body), headers={"Content-Type": "application/json"})
+        return cls("POST", path, encode(body), headers=JSON_BODY)
 
     @classmethod
     def login(cls, body: Mapping[str, object]) -> Self:
@@ -76,9 +89,8 @@ class Request:
     @classmethod
     def batch(cls, path: str, items: list[bytes]) -> Self:
         """Many uses at once. The items are JSON already."""
-        content = b'{"batch":[' + b",".join(items) + b"]}"
-        headers = {"Content-Type": "application/json"}
-        return cls("POST", path, content, headers=headers, extra_seconds=len(items) * BATCH_ITEM_SECONDS)
+        content, extra_seconds = b'{"batch":[%b]}' % b",".join(items), len(items) * BATCH_ITEM_SECONDS
+        return cls("POST", path, content, headers=JSON_BODY, extra_seconds=extra_seconds, is_divisible=len(items) > 1)
 
     @classmethod
     def change(
@@ -92,17 +104,20 @@ class Request:
         dry_run: bool = False,
     ) -> Self:
         """A change, with the `Idempotency-Key` of the caller or a new one."""
+        if not METHOD.fullmatch(method):
+            raise ConfigurationError(f"the method must be an HTTP method, such as POST; got {method!r}")
+        method = method.upper()
         key = secrets.token_hex(16) if idempotency_key is None else idempotency_key
-        if not 1 <= len(key) <= IDEMPOTENCY_KEY_MAX or not all("!" <= letter <= "~" for letter in key):
+        if not 1 <= len(key) <= IDEMPOTENCY_KEY_MAX or not VISIBLE_ASCII.fullmatch(key):
             raise ConfigurationError(f"idempotency_key must be 1 to {IDEMPOTENCY_KEY_MAX} visible ASCII characters")
         headers = {"Idempotency-Key": key}
         if revision is not None:
-            headers["If-Match"] = f'"{revision}"'
+            headers["If-Match"] = f'"{int(revision)}"'
         if dry_run:
             path = with_query(path, {"dry_run": "true"})
         if body is None:
             return cls(method, path, b"", key, headers, dry_run)
-        return cls(method, path, encode(body), key, {**headers, "Content-Type": "application/json"}, dry_run)
+        return cls(method, path, encode(body), key, headers | JSON_BODY, dry_run)
 
     def is_operation(self) -> bool:
         """Whether this is a cryptographic operation. Some queries are repeatable `POST` requests too."""
@@ -173,7 +188,7 @@ class DryRun:
     dry_run: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Answer:
     """An answer with any status."""
 
@@ -186,21 +201,22 @@ class Answer:
     """It is the 429 that a node answers in place of 401 after many failures from one address."""
 
     @classmethod
-    def of(cls, status: int, headers: Mapping[str, str], content: bytes) -> Self:
+    def of(cls, response: Response) -> Self:
         """What is needed of an HTTP response."""
-        after = headers.get("Retry-After", "")
-        retry_after = float(after) if after.isdecimal() else None
-        leaf = headers.get("X-Strongroom-Audit", "")
-        receipt = int(leaf) if re.fullmatch("[0-9]{1,20}", leaf) else None
-        refuses = status == TOO_MANY and "WWW-Authenticate" in headers
-        return cls(status, content, retry_after, headers.get("X-Request-Id", ""), receipt, refuses)
+        status, headers = response.status, response.headers
+        after, leaf = headers.get(b"retry-after", b""), headers.get(b"x-strongroom-audit", b"")
+        retry_after = float(after) if after.isdigit() else None
+        receipt = int(leaf) if leaf.isdigit() and len(leaf) <= RECEIPT_DIGITS_MAX else None
+        request_id = headers.get(b"x-request-id", b"").decode("latin-1")
+        refuses = status == TOO_MANY and b"www-authenticate" in headers
+        return cls(status, response.take_body(), retry_after, request_id, receipt, refuses)
 
     def problem(self) -> dict[str, Any] | None:
         """The RFC 9457 document, when the answer is one."""
         if self.is_success():
             return None
         try:
-            document = json.loads(self.content)
+            document = parse(self.content)
         except ValueError:
             return None
         return document if isinstance(document, dict) and "code" in document else None
@@ -216,6 +232,10 @@ class Answer:
     def sends_elsewhere(self) -> bool:
         """Whether this node cannot serve while another one may, perhaps behind the same address."""
         return (self.problem() or {}).get("code") in ("no_leader", "shutting_down")
+
+    def missed_the_deadline(self) -> bool:
+        """Whether the node gave up because the request took too long."""
+        return self.status == TOO_MANY and (self.problem() or {}).get("subcode") == "deadline"
 
     def is_unauthenticated(self) -> bool:
         """Whether the node rejected the credential, and so did nothing."""
@@ -237,7 +257,7 @@ class Answer:
     def json(self) -> Any:
         """The JSON of an answer with any status. An empty one is `None`."""
         try:
-            return json.loads(self.content or b"null")
+            return parse(self.content or b"null")
         except ValueError:
             pass
         # Raised here, so that the error does not refer to the text, which may contain a plaintext.
@@ -245,11 +265,9 @@ class Answer:
 
 
 def with_receipt[T](result: T, receipt: int | None) -> T:
-    """A result or a problem with the receipt of its answer, if it has a place for one."""
-    if isinstance(result, Problem):
-        result.receipt = receipt
-    elif hasattr(result, "receipt"):
-        result = replace(cast("Any", result), receipt=receipt)
+    """Set the receipt of a new result or problem, if it has a place for one. No caller may have seen it yet."""
+    if hasattr(result, "receipt"):
+        object.__setattr__(result, "receipt", receipt)
     return result
 
 
@@ -291,7 +309,7 @@ def segment(name: str) -> str:
     """A name as one part of a path: it cannot add to the path or the query."""
     if name in ("", ".", ".."):
         raise ConfigurationError(f"{name!r} is not a valid name")
-    return quote(name, safe="")
+    return name if UNRESERVED.fullmatch(name) else quote(name, safe="")
 
 
 def key_path(name: str, verb: str = "") -> str:

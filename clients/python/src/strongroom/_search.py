@@ -1,8 +1,12 @@
-"""Which node a request goes to, and when it is sent again: the rules of the Rust client.
+"""Which node a request goes to, and when it is sent again.
 
-- A node that answers 503 or 429, or accepts no connection, did nothing. The next node is tried at once. There is a
+- A node that answers 503, or accepts no connection, did nothing. The next node is tried at once. There is a
   pause only after every node was tried. The first pauses are shorter than `Retry-After`, because a new leader is
   usually elected within a second.
+- After a 429 the call waits for `Retry-After`, because the other nodes would forward it to the same leader. Only with
+  load balancing does it try them first.
+- Pauses have a random part, so that calls which failed together do not return together.
+- If every node timed out, the limits double: the nodes may be slow, and would never finish within the same limits.
 - The 502, 503 and 504 of a proxy say nothing of the node behind it: they count as no answer.
 - A request without an answer is repeated. A read or a use changes nothing, and a change has an `Idempotency-Key`, with
   which the cluster makes it once. Only a login with the secret of a machine is not repeated.
@@ -11,15 +15,17 @@
 Nothing here sends, waits, or reads a clock of its own.
 """
 
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from ._failure import Failure, Happened
 from ._request import Answer
 from .problems import ConfigurationError, OutcomeUnknown, Unreachable
 
+CONNECT_SECONDS = 1.0
 PAUSE_FIRST = 0.05
 PAUSE_MAX = 1.0
+JITTER_SHARE = 0.25
 BARRED = (401, 403)
 TOO_MANY, BAD_GATEWAY, UNAVAILABLE, NO_ANSWER = 429, 502, 503, 504
 NOT_FINAL = (TOO_MANY, BAD_GATEWAY, UNAVAILABLE, NO_ANSWER)
@@ -45,6 +51,8 @@ class Attempt:
 
     node: int
     limit: float
+    connect_limit: float
+    """For the TCP handshake, and again for that of TLS."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,55 +82,63 @@ def search(
     is_change: bool,
     clock: Callable[[], float],
     is_repeated: bool = True,
+    is_divisible: bool = False,
     choose: Callable[[Sequence[int]], int] | None = None,
+    jitter: Callable[[], float] = lambda: 0,
 ) -> Steps:
     """The steps of one call, the last of which is `Done`. Each attempt is told its outcome.
 
     `choose` picks the node of each attempt among those not yet tried. Without it they are tried in order.
+    `jitter` returns a random number from 0 to 1. A request that `is_divisible` ends when it misses a node's deadline.
 
     Raises `Unreachable` when no node answered, and `OutcomeUnknown` when an attempt may have made the change and no
     later one could tell.
     """
     give_up = clock() + limits.deadline
     pause, maybe_done = PAUSE_FIRST, False
+    scale, rate_limited_rounds = 1, 0
     last_round: dict[int, Outcome] = {}
     refused: Answer | None = None
     while True:
         this_round: dict[int, Outcome] = {}
         untried = [(first + step) % len(addresses) for step in range(len(addresses))]
-        while untried and (left := give_up - clock()) > 0:
+        while untried and clock() < give_up:
             node = choose(untried) if choose else untried[0]
             untried.remove(node)
-            outcome = yield Attempt(node, min(limits.attempt, left))
+            outcome = yield Attempt(node, limits.attempt * scale, min(limits.attempt, CONNECT_SECONDS) * scale)
             if outcome is None:
                 raise TypeError("internal error: a request attempt ended without an outcome")
             this_round[node] = outcome
             if not is_repeated and may_have_happened(outcome):
-                if isinstance(outcome, Answer):
-                    raise unknown(outcome)
-                raise Unreachable([f"{addresses[node]}: {outcome.why}"], maybe_done=True)
-            if is_change and may_have_happened(outcome):
-                maybe_done = True
-            if isinstance(outcome, Answer) and outcome.status not in NOT_FINAL:
+                raise failure(addresses, {node: outcome}, outcome if isinstance(outcome, Answer) else None, True)
+            maybe_done = maybe_done or (is_change and may_have_happened(outcome))
+            if not isinstance(outcome, Answer):
+                continue
+            if outcome.status not in NOT_FINAL or (is_divisible and outcome.missed_the_deadline()):
                 # An earlier attempt may have revoked the token of this one.
                 if maybe_done and outcome.status in BARRED:
                     raise unknown(outcome)
                 yield Done(node, outcome)
                 return
+            if outcome.status == TOO_MANY and not (choose or outcome.refuses_the_credential):
+                first = (node + 1) % len(addresses)
+                break
         last_round = this_round or last_round
         # The deadline may cut the last round short, and an earlier response says more than that timeout.
         refused = next((it for it in reversed(last_round.values()) if isinstance(it, Answer)), refused)
         seconds = wait(refused, pause)
         is_refused = refused is not None and refused.refuses_the_credential
         if is_refused or is_hopeless(last_round.values()) or clock() + seconds >= give_up:
-            if refused is None:
-                tried = [f"{addresses[node]}: {it.why}" for node, it in last_round.items() if isinstance(it, Failure)]
-                raise Unreachable(tried, maybe_done)
-            if maybe_done:
-                raise unknown(refused)
+            if refused is None or maybe_done:
+                raise failure(addresses, last_round, refused, maybe_done)
             yield Done(first, refused)
             return
-        yield Pause(seconds)
+        if all(isinstance(it, Failure) and it.is_timeout for it in last_round.values()):
+            scale *= 2
+        rate_limited_rounds += refused is not None and refused.status == TOO_MANY
+        # Each further 429 spreads the calls over more time. Half of the remaining time is kept for the next attempt.
+        spread = min(seconds * max(rate_limited_rounds, JITTER_SHARE), (give_up - clock() - seconds) / 2)
+        yield Pause(seconds + spread * jitter())
         pause = min(pause * 2, PAUSE_MAX)
 
 
@@ -146,6 +162,16 @@ def wait(refused: Answer | None, pause: float) -> float:
         return pause
     asked = 1.0 if refused.retry_after is None else refused.retry_after
     return max(PAUSE_FIRST, max(asked, pause) if refused.status == TOO_MANY else min(asked, pause))
+
+
+def failure(
+    addresses: Sequence[str], outcomes: Mapping[int, Outcome], refused: Answer | None, maybe_done: bool
+) -> OutcomeUnknown | Unreachable:
+    """The error of a call that ends without a final answer. `refused` is its last answer, if it had one."""
+    if refused is not None:
+        return unknown(refused)
+    tried = [f"{addresses[node]}: {it.why}" for node, it in outcomes.items() if isinstance(it, Failure)]
+    return Unreachable(tried, maybe_done)
 
 
 def unknown(last: Answer) -> OutcomeUnknown:

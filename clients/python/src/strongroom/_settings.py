@@ -9,9 +9,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
-import httpx
-
-from ._blocking import PunctualSocket
 from ._reloading import Reloading
 from ._trusted import trusted_certificates
 from .problems import ConfigurationError
@@ -23,6 +20,7 @@ LOCAL = f"https://127.0.0.1:{PORT}"
 NAMESPACE = re.compile("[a-z0-9][a-z0-9-]{0,62}")
 REQUEST_ID_PREFIX_MAX = 95
 """A node replaces a request id of more than 128 characters, and the client adds a dot and 32 random ones."""
+VISIBLE_ASCII = re.compile("[!-~]*")
 CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
@@ -33,6 +31,7 @@ class Settings:
     addresses: list[str]
     token: str | None = field(repr=False)
     tls: Reloading[ssl.SSLContext]
+    has_certificate_files: bool
     may_have_certificate: bool
     distrust: str
     """What to say of a node whose certificate `trust` does not accept, and what helps."""
@@ -41,11 +40,6 @@ class Settings:
     def trust(self) -> ssl.SSLContext:
         """The context for the current content of the CA and client certificate files."""
         return self.tls.get()
-
-    def headers(self) -> dict[str, str]:
-        """What every request bears."""
-        # A compressed answer would tell something of its content by its length.
-        return {"Accept-Encoding": "identity", "User-Agent": "strongroom-python"}
 
     @staticmethod
     def of(
@@ -76,7 +70,10 @@ class Settings:
             raise ConfigurationError("when `cacert` is an SSLContext, you must load the client certificate into it")
         identity = [] if is_foreign else certificate_files(client_cert, client_key, environment)
         advice = distrust(None if cacert is None else source)
-        return Settings(nodes, checked(token.strip()), tls(cacert, identity), is_foreign or bool(identity), advice)
+        has_files = bool(identity)
+        return Settings(
+            nodes, checked(token.strip()), tls(cacert, identity), has_files, is_foreign or has_files, advice
+        )
 
 
 def checked_namespace(name: str | None, environment: Mapping[str, str] = os.environ) -> str | None:
@@ -91,7 +88,7 @@ def checked_request_id_prefix(prefix: str) -> str:
     """The prefix, if a node keeps the request ids that begin with it."""
     if not isinstance(prefix, str):
         raise TypeError(f"prefix must be str, not {type(prefix).__name__}")
-    if not re.fullmatch(f"[!-~]{{1,{REQUEST_ID_PREFIX_MAX}}}", prefix):
+    if not (1 <= len(prefix) <= REQUEST_ID_PREFIX_MAX and VISIBLE_ASCII.fullmatch(prefix)):
         raise ConfigurationError(
             f"a request id prefix must be 1 to {REQUEST_ID_PREFIX_MAX} visible ASCII characters, without spaces"
         )
@@ -157,7 +154,7 @@ def credential_file(file: File) -> Reloading[str]:
 
 def checked(token: str) -> str | None:
     """The token, if it can be sent. An error does not contain it."""
-    if not all("!" <= letter <= "~" for letter in token):
+    if not VISIBLE_ASCII.fullmatch(token):
         raise ConfigurationError("the token must contain only visible ASCII characters, without spaces")
     return token or None
 
@@ -171,7 +168,6 @@ def trust(cacert: str | os.PathLike[str] | ssl.SSLContext | None) -> ssl.SSLCont
     except (OSError, ValueError) as error:
         # An SSLError is an OSError. Its text contains no part of the file.
         raise ConfigurationError(f"the CA cannot be used: {error}") from None
-    context.sslsocket_class = PunctualSocket
     return context
 
 
@@ -207,11 +203,11 @@ def address(text: str) -> str:
     try:
         parts = urlsplit(f"https://{rest}")
         host, port = parts.hostname, PORT if parts.port is None else parts.port
-        # Both would fail when the client connects.
-        _ = (host or "").encode("idna"), httpx.URL(f"https://{rest}").host
-    except ValueError, httpx.InvalidURL:
+        # This would fail when the client connects.
+        (host or "").encode("idna").decode("idna")
+    except ValueError:
         raise wrong("it is malformed") from None
-    if not host or not host.isascii() or any(letter.isspace() for letter in rest):
+    if not host or not VISIBLE_ASCII.fullmatch(rest):
         raise wrong("it has no valid host")
     if parts.path or parts.query or parts.fragment or "@" in rest or "?" in rest or "#" in rest:
         raise wrong("it must have a host and a port only")

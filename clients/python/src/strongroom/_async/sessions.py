@@ -38,19 +38,19 @@ class AsyncSessions(AsyncCaller):
         if [name.removesuffix("_file") for name in given] != ([needed] if needed else []):
             expected = f"either `{needed}` or `{needed}_file`" if needed else "no JWT or secret"
             raise ConfigurationError(f"a {method} login takes {expected}; got {', '.join(given) or 'neither'}")
-        jwts, secrets = (None if file is None else credential_file(file) for file in (jwt_file, secret_file))
+        file = secret_file if jwt_file is None else jwt_file
 
-        async def login(seconds: float) -> Session:
+        async def login(seconds: float, content: str | None) -> Session:
             return await self.with_deadline(seconds).login(
                 method,
-                jwt=jwts.get() if jwts else jwt,
-                secret=secrets.get() if secrets else secret,
+                jwt=jwt if jwt_file is None else content,
+                secret=secret if secret_file is None else content,
                 issuer=issuer,
                 ttl=ttl,
             )
 
         other = copy.copy(self)
-        other._credential = AsyncRenewal(login)
+        other._credential = AsyncRenewal(login, None if file is None else credential_file(file))
         return other
 
     async def login(

@@ -2,9 +2,11 @@
 
 from collections.abc import Sequence
 
+from .. import _nonblocking
 from .._batch import BODY_MAX, is_of_items, problem_of, results_of, split
 from .._encoding import decode
 from .._request import Request, key_path, with_receipt
+from .._search import PAUSE_MAX
 from ..problems import Problem
 from ..sealing import Sealed, SealedAnswer
 from .caller import AsyncCaller
@@ -25,21 +27,26 @@ class AsyncUses(AsyncCaller):
         return results
 
     async def _part[T](self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
-        request = Request.batch(path, part)
+        request, size = Request.batch(path, part), 1
         try:
             with request.named_in_errors():
                 answer = await self._send(request)
-                found = results_of(kind, answer.document(), len(part), first)
-                return [with_receipt(result, answer.receipt) for result in found]
+                pause = PAUSE_MAX if answer.retry_after is None else answer.retry_after
+                if not (request.is_divisible and answer.missed_the_deadline() and pause < self._limits.deadline):
+                    found = results_of(kind, answer.document(), len(part), first)
+                    return [with_receipt(result, answer.receipt) for result in found]
+            # The same request would use up the node's time again.
+            await _nonblocking.sleep(pause)
+            size = (len(part) + 1) // 2
         except Problem as problem:
+            # The cluster names the problem of the first item only, so each item is sent alone.
             if not is_of_items(problem, len(part)):
                 raise
             if len(part) == 1:
                 return [with_receipt(problem_of(problem.args[0], first), problem.receipt)]
-        # The cluster named the problem of the first item only.
         results: list[T | Problem] = []
-        for item in part:
-            results += await self._part(kind, path, [item], first + len(results))
+        for start in range(0, len(part), size):
+            results += await self._part(kind, path, part[start : start + size], first + start)
         return results
 
     async def _sealed(self, path: str, body: object, aad: bytes = b"") -> Sealed:

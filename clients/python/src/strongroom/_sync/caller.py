@@ -3,33 +3,34 @@
 
 import copy
 import os
+import random
 import secrets
 import ssl
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Self
-
-import httpx
 
 from .. import _blocking
 from .._encoding import decode
 from .._failure import Failure, Happened, judge
+from .._http import Response, request_bytes
 from .._local import ProcessLocal
 from .._reloading import Reloading
 from .._request import LOGIN, Answer, DryRun, PendingImport, Request, path_in, with_receipt
-from .._search import Attempt, Done, Limits, Outcome, Pause, search
+from .._search import CONNECT_SECONDS, Attempt, Done, Limits, Outcome, Pause, Steps, search
 from .._settings import Settings, checked, checked_namespace, checked_request_id_prefix, credential_file
 from .._spread import LoadBalancer
 from ..problems import ConfigurationError, UnexpectedAnswer, Unreachable
 from .pool import Pool
 from .renewal import Renewal
 
-CONNECT_SECONDS = 1.0
 DEADLINE_MIN = 0.001
 ANSWER_BYTES_MAX = 128 * 1024 * 1024
 """Far above the longest answer of the API."""
 PAGE_SIZE = 1000
+JITTER = random.SystemRandom()
+"""Forked workers share the state of any other generator, and would retry at the same moment."""
 
 
 class Caller:
@@ -58,7 +59,8 @@ class Caller:
         - `namespace`: where its keys and tokens are; `default` without one.
         - `client_cert`, `client_key`: files in PEM, to authenticate with a certificate.
         - `deadline`: seconds for a call, all attempts included.
-        - `attempt_timeout`: seconds for one attempt. A node that exceeds it counts as hung.
+        - `attempt_timeout`: seconds to wait for a response, after which a node counts as hung unless it is answering
+          other requests slowly. The wait for a free connection does not count.
         - `check_request_id`: turn it off only behind a proxy that replaces `X-Request-Id`.
         - `load_balancing`: spread cryptographic operations over all addresses.
 
@@ -70,6 +72,7 @@ class Caller:
         self._pool = Pool(settings)
         self._addresses = settings.addresses
         self._distrust, self._may_have_certificate = settings.distrust, settings.may_have_certificate
+        self._certificate = settings.tls if settings.has_certificate_files else None
         self._credential: str | Reloading[str] | Renewal | None
         self._credential = settings.token if token_file is None else credential_file(token_file)
         self._namespace = checked_namespace(namespace)
@@ -130,6 +133,17 @@ class Caller:
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._addresses})"
 
+    def _credential_sources(self) -> tuple[object, list[Callable[[], Hashable]]]:
+        """The fixed part of the credential, and a function for each part that follows a file."""
+        credential = self._credential
+        sources: list[Callable[[], Hashable]] = [self._certificate.get] if self._certificate else []
+        if isinstance(credential, Reloading):
+            sources.append(credential.get)
+        elif isinstance(credential, Renewal) and credential.file:
+            # A session outlives a change of its file, so both count.
+            sources += [credential.file.get, credential.session_credential]
+        return credential, sources
+
     def _ask[T](self, request: Request, kind: type[T]) -> T:
         """The answer as `kind`. Whatever is wrong with it, the error has the idempotency key."""
         with request.named_in_errors():
@@ -158,52 +172,80 @@ class Caller:
 
     def _send(self, request: Request) -> Answer:
         until, credential = time.monotonic() + self._limits.deadline, self._credential
-        if request.path == LOGIN:
-            return self._search(request, None, until)
-        if not isinstance(credential, Renewal):
-            return self._search(request, credential.get() if isinstance(credential, Reloading) else credential, until)
-        token = credential.token(until)
-        answer = self._search(request, token, until)
+        if request.path == LOGIN or not isinstance(credential, Renewal):
+            return (self._search(request, until))[0]
+        # A call that waits for a login must not hold a permit meanwhile.
+        credential.token(until)
+        answer, token = self._search(request, until)
         if not answer.is_unauthenticated():
             return answer
         # Safe for a change too: `search` raises if an earlier attempt may have made it.
-        return self._search(request, credential.replace(token, until), until)
+        credential.discard(token)
+        credential.token(until)
+        return (self._search(request, until))[0]
 
-    def _search(self, request: Request, token: str | None, until: float) -> Answer:
-        is_change = request.idempotency_key is not None and not request.is_dry_run
-        first = self._answered_last[0]
+    def _token(self, until: float) -> str | None:
+        credential = self._credential
+        if isinstance(credential, Renewal):
+            return credential.token(until)
+        return credential.get() if isinstance(credential, Reloading) else credential
+
+    def _acquire(self, until: float, *, has_priority: bool = False) -> _blocking.Semaphore:
+        """Wait for a permit to use a connection. Release it on the result."""
+        permits = self._pool.permits(has_priority=has_priority)
+        if not permits.acquire(until):
+            why = "other calls used all connections of this client until the deadline"
+            raise Unreachable([f"{address}: {why}" for address in self._addresses], maybe_done=False)
+        return permits
+
+    def _search(self, request: Request, until: float) -> tuple[Answer, str | None]:
+        """The final answer, and the token that was sent."""
+        is_login = request.path == LOGIN
         balancer = self._balancers.get() if self._balancers and request.is_operation() else None
-        steps = search(
+        permits, has_permit = self._acquire(until, has_priority=is_login), True
+        try:
+            # The token and the node are chosen after the wait, during which both may have been replaced.
+            token = None if is_login else self._token(until)
+            steps, outcome = self._steps(request, until, balancer), None
+            while not isinstance(step := steps.send(outcome), Done):
+                outcome = None
+                if isinstance(step, Pause):
+                    permits.release()
+                    has_permit = False
+                    _blocking.sleep(step.seconds)
+                    # This fails only at the deadline, when the next step ends the call.
+                    has_permit = permits.acquire(until + DEADLINE_MIN)
+                    continue
+                started_at = time.monotonic()
+                try:
+                    outcome = self._attempt(step, request, token, until)
+                finally:
+                    if balancer:
+                        # Cancelling counts as a failure: a caller's own timeout may end every attempt that hangs.
+                        is_healthy = isinstance(outcome, Answer) and not outcome.is_server_error()
+                        balancer.finish(step.node, time.monotonic() - started_at, is_healthy=is_healthy)
+        finally:
+            if has_permit:
+                permits.release()
+        # Stale reads would go back in time if they followed the operations.
+        if not balancer:
+            self._answered_last[0] = step.node
+        if not (token or self._may_have_certificate or is_login):
+            step.answer.raise_for_no_token()
+        return step.answer, token
+
+    def _steps(self, request: Request, until: float, balancer: LoadBalancer | None) -> Steps:
+        return search(
             self._addresses,
-            first,
+            self._answered_last[0],
             Limits(max(until - time.monotonic(), DEADLINE_MIN), self._limits.attempt + request.extra_seconds),
-            is_change=is_change,
+            is_change=request.idempotency_key is not None and not request.is_dry_run,
             clock=time.monotonic,
             is_repeated=request.is_repeated,
+            is_divisible=request.is_divisible,
             choose=balancer.begin if balancer else None,
+            jitter=JITTER.random,
         )
-        outcome: Outcome | None = None
-        while True:
-            match steps.send(outcome):
-                case Attempt(node, limit):
-                    started_at, outcome = time.monotonic(), None
-                    try:
-                        outcome = self._attempt(node, limit, request, token)
-                    finally:
-                        if balancer:
-                            # Cancelling counts as a failure: a caller's own timeout may end every attempt that hangs.
-                            is_healthy = isinstance(outcome, Answer) and not outcome.is_server_error()
-                            balancer.finish(node, time.monotonic() - started_at, is_healthy=is_healthy)
-                case Pause(seconds):
-                    _blocking.sleep(seconds)
-                    outcome = None
-                case Done(node, answer):
-                    # Stale reads would go back in time if they followed the operations.
-                    if not balancer:
-                        self._answered_last[0] = node
-                    if not (token or self._may_have_certificate or request.path == LOGIN):
-                        answer.raise_for_no_token()
-                    return answer
 
     def _once(self, address: str | None, request: Request) -> Answer:
         """Ask one node, once: this one, or the one that answered last."""
@@ -212,68 +254,60 @@ class Caller:
         node = self._answered_last[0] if address is None else self._addresses.index(address)
         # Without a login, which needs a quorum.
         token = self._credential if isinstance(self._credential, str) else None
-        outcome = self._attempt(node, min(self._limits.deadline, self._limits.attempt), request, token)
+        until, limit = time.monotonic() + self._limits.deadline, self._limits.attempt
+        permits = self._acquire(until, has_priority=True)
+        try:
+            outcome = self._attempt(Attempt(node, limit, min(limit, CONNECT_SECONDS)), request, token, until)
+        finally:
+            permits.release()
         if isinstance(outcome, Failure):
             raise Unreachable([f"{self._addresses[node]}: {outcome.why}"], maybe_done=False)
         return outcome
 
-    def _attempt(self, node: int, limit: float, request: Request, token: str | None) -> Outcome:
-        is_sent = False
+    def _attempt(self, attempt: Attempt, request: Request, token: str | None, until: float) -> Outcome:
         if self._pool.is_closed:
             return Failure(Happened.HOPELESS, "the client is closed")
-
-        connected: list[Any] = []
-
-        def note(event: str, about: Mapping[str, Any]) -> None:
-            nonlocal is_sent
-            is_sent = is_sent or event.endswith("send_request_headers.started")
-            if event.endswith("connect_tcp.complete"):
-                connected.append(about["return_value"])
-            elif event.endswith("start_tls.failed"):
-                # httpcore leaves the socket open when a handshake is cancelled.
-                connected.pop().close()
-
         try:
-            # The timeouts of httpx are for single steps.
-            with _blocking.fail_after(limit):
-                return self._exchange(node, limit, request, token, {"trace": note})
-        except TimeoutError:
-            return Failure(Happened.UNKNOWN if is_sent else Happened.NOTHING, f"no answer within {limit:.3g} seconds")
-        except (httpx.HTTPError, OSError) as error:
-            return judge(error, self._distrust)
-        except httpx.InvalidURL as error:
-            raise ConfigurationError(f"the path or the query cannot be sent: {error}") from None
-
-    def _exchange(
-        self, node: int, limit: float, request: Request, token: str | None, extensions: dict[str, Any]
-    ) -> Outcome:
-        until = time.monotonic() + limit
-        timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
-        url = self._addresses[node] + path_in(self._namespace, request.path)
-        # From the system's generator: forked workers may share the state of any other.
-        request_id = self._request_id_prefix + secrets.token_hex(16)
-        bearer = {"Authorization": f"Bearer {token}"} if token else {}
-        headers = {**bearer, **request.headers, "X-Request-Id": request_id}
-        with self._pool.borrow() as connection:
-            with connection.http.stream(
-                request.method, url, content=request.content, headers=headers, timeout=timeout, extensions=extensions
-            ) as response:
-                self._verify_request_id(response, request_id)
-                content = bytearray()
-                for piece in response.iter_raw():
-                    content += piece
-                    if len(content) > ANSWER_BYTES_MAX or time.monotonic() > until:
-                        return Failure(Happened.UNKNOWN, "the response is too large or too slow")
-            answer = Answer.of(response.status_code, response.headers, bytes(content))
+            connection = self._pool.take(attempt, until)
+        except OSError as error:
+            return judge(error, self._distrust, is_sent=False)
+        request_id, response, is_reusable = self._new_request_id(), Response(request.method), False
+        try:
+            if time.monotonic() >= until:
+                return Failure(Happened.NOTHING, "the deadline passed before the request was sent")
+            timer = self._pool.start_timer(attempt.node, attempt.limit, until)
+            connection.send(self._request_bytes(attempt.node, request, token, request_id), timer)
+            while not response.is_complete:
+                connection.receive(response, timer)
+                if response.received_bytes > ANSWER_BYTES_MAX:
+                    return Failure(Happened.UNKNOWN, f"the response has more than {ANSWER_BYTES_MAX} bytes")
+            timer.record_response()
+            self._verify_request_id(response, request_id)
+            answer = Answer.of(response)
             # Only a new connection can present a renewed certificate, or reach another node behind the same address.
             is_certificate_rejected = self._may_have_certificate and answer.is_unauthenticated()
-            connection.is_reusable = not (is_certificate_rejected or answer.sends_elsewhere())
+            is_reusable = response.keeps_alive and not (is_certificate_rejected or answer.sends_elsewhere())
             return answer
+        except OSError as error:
+            return judge(error, self._distrust, is_sent=True)
+        finally:
+            self._pool.give_back(attempt.node, connection, is_reusable=is_reusable)
 
-    def _verify_request_id(self, response: httpx.Response, sent: str) -> None:
+    def _new_request_id(self) -> str:
+        # From the system's generator: forked workers may share the state of any other.
+        return self._request_id_prefix + secrets.token_hex(16)
+
+    def _request_bytes(self, node: int, request: Request, token: str | None, request_id: str) -> bytes:
+        headers = {**request.headers, "X-Request-Id": request_id}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        host = self._addresses[node].removeprefix("https://").removesuffix(":443")
+        return request_bytes(request.method, path_in(self._namespace, request.path), host, headers, request.content)
+
+    def _verify_request_id(self, response: Response, sent: str) -> None:
         # A proxy's own error page has no id, and some proxies add theirs beside the node's.
-        echoed = response.headers.get("X-Request-Id")
-        if self._check_request_id and echoed and sent not in echoed:
+        echoed = response.headers.get(b"x-request-id")
+        if self._check_request_id and echoed is not None and sent.encode() not in echoed:
             raise UnexpectedAnswer(
                 f"the response does not belong to request {sent}: it has another X-Request-Id. "
                 "If a proxy replaces this header, configure it to keep the header, or pass check_request_id=False"

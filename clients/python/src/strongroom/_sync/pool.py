@@ -1,83 +1,84 @@
 # Written by generate.py from _async/pool.py: change that file.
-"""Connections, each lent to one attempt at a time.
+"""Connections, each lent to one attempt at a time, and the permits that limit their number.
 
 A connection returns to the pool only after a complete exchange. After a timeout, cancellation or interrupt it is
-closed, so a late response cannot reach another call. Each has an `httpx` client of its own, because a shared one
-cannot retire single connections or change its certificate.
+closed, so a late response cannot reach another call.
 """
 
-import ssl
 import time
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
-
-import httpx
+from contextlib import suppress
+from urllib.parse import urlsplit
 
 from .. import _blocking
 from .._local import ProcessLocal
+from .._search import Attempt
 from .._settings import Settings
+from .._timer import NodeLatency, Timer
+from .connection import Connection, connect
 
 CONCURRENCY_MAX = 100
 IDLE_SECONDS = 30.0
 
 
-@dataclass(slots=True)
-class Connection:
-    """At most one socket to each node."""
-
-    http: httpx.Client
-    tls: ssl.SSLContext
-    is_reusable: bool = False
-    """The borrower sets it after a complete exchange."""
-    idle_since: float = 0.0
-
-
 class Pool:
-    """The connections of a client and its copies. Each process and event loop has its own."""
+    """The connections of a client and its copies. Each process has its own."""
 
     def __init__(self, settings: Settings) -> None:
-        self._idle = ProcessLocal(deque[Connection])
+        nodes = range(len(settings.addresses))
+        self._idle = ProcessLocal(lambda: [deque[Connection]() for _ in nodes])
         self._permits = ProcessLocal(lambda: _blocking.Semaphore(CONCURRENCY_MAX))
+        self._priority_permits = ProcessLocal(lambda: _blocking.Semaphore(CONCURRENCY_MAX))
+        self._latencies = [NodeLatency() for _ in nodes]
         self._settings = settings
         self.is_closed = False
 
-    @contextmanager
-    def borrow(self) -> Iterator[Connection]:
-        """A connection with the current certificates."""
-        loop = _blocking.event_loop()
-        idle = self._idle.get(loop)
-        with self._permits.get(loop):
-            connection = self._take(idle)
-            connection.is_reusable = False
-            try:
-                yield connection
-            finally:
-                if connection.is_reusable and not self.is_closed:
-                    connection.idle_since = time.monotonic()
-                    idle.append(connection)
-                else:
-                    connection.http.close()
+    def permits(self, *, has_priority: bool = False) -> _blocking.Semaphore:
+        """Hold one while you use a connection. Logins and health checks have their own, so they wait for no call."""
+        return (self._priority_permits if has_priority else self._permits).get(_blocking.event_loop())
+
+    def start_timer(self, node: int, limit: float, until: float) -> Timer:
+        """A timer for one step with this node, which ends at the monotonic time `until` at the latest."""
+        return Timer(limit, until, self._latencies[node], time.monotonic)
+
+    def take(self, attempt: Attempt, until: float) -> Connection:
+        """An idle or new connection with the current certificates. Pass it to `give_back` afterwards."""
+        context, idle = self._settings.trust, self._idle.get()[attempt.node]
+        # Another thread can empty the queue between a check and a pop.
+        with suppress(IndexError):
+            while (connection := idle.pop()).context is not context or _is_old(connection) or not connection.is_quiet():
+                connection.close()
+            return connection
+        url = urlsplit(self._settings.addresses[attempt.node])
+        return connect(
+            url.hostname or "",
+            url.port or 0,
+            context,
+            min(attempt.limit, until - time.monotonic()),
+            lambda: self.start_timer(attempt.node, attempt.connect_limit, until),
+        )
+
+    def give_back(self, node: int, connection: Connection, *, is_reusable: bool) -> None:
+        """Keep the connection or close it, and close those that have been idle for too long."""
+        queues = self._idle.get()
+        if is_reusable:
+            connection.idle_since = time.monotonic()
+            queues[node].append(connection)
+        else:
+            connection.close()
+        for idle in queues:
+            with suppress(IndexError):
+                while idle and (self.is_closed or _is_old(idle[0])):
+                    idle.popleft().close()
 
     def close(self) -> None:
         """Close idle connections now, and borrowed ones when they return."""
         self.is_closed = True
-        idle = self._idle.get(_blocking.event_loop())
-        with suppress(IndexError):
-            while True:
-                idle.pop().http.close()
+        for idle in self._idle.get():
+            with suppress(IndexError):
+                while True:
+                    idle.pop().close()
 
-    def _take(self, idle: deque[Connection]) -> Connection:
-        tls = self._settings.trust
-        # Another thread can empty the queue between a check and a pop.
-        with suppress(IndexError):
-            while time.monotonic() - idle[0].idle_since > IDLE_SECONDS:
-                idle.popleft().http.close()
-            while (connection := idle.pop()).tls is not tls:
-                connection.http.close()
-            return connection
-        # Like the command line, the client reaches nodes without the proxies of the environment.
-        limits = httpx.Limits(keepalive_expiry=IDLE_SECONDS)
-        http = httpx.Client(headers=self._settings.headers(), verify=tls, trust_env=False, limits=limits)
-        return Connection(http, tls)
+
+def _is_old(connection: Connection) -> bool:
+    return time.monotonic() - connection.idle_since > IDLE_SECONDS

@@ -1,18 +1,20 @@
 # Written by generate.py from _async/routes.py: change that file.
 """How the methods of `client.api` are sent."""
 
+import math
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
-import httpx
-
-from .._reloading import Reloading
-from .._request import Answer, Options, Request, path_in, query_of, with_query
+from .._failure import judge
+from .._http import Response
+from .._request import Answer, Options, Request, query_of, with_query
+from .._search import CONNECT_SECONDS, Attempt
 from ..problems import Unreachable
-from .caller import ANSWER_BYTES_MAX, CONNECT_SECONDS, Caller
-from .renewal import Renewal
+from .caller import ANSWER_BYTES_MAX, Caller
 
 STREAM_SILENCE_SECONDS = 660.0
 """Longer than the ten minutes for which `tail_audit` may send nothing."""
@@ -56,37 +58,43 @@ class Routes:
         """Yield a response of any length as it arrives. Only a node that sent nothing is replaced by the next."""
         caller, path = self._caller, with_query(path, query_of(options))
         request = Request.read(path) if body is None else Request.use(path, body)
-        credential = caller._credential
-        if isinstance(credential, Renewal):
-            credential = credential.token(time.monotonic() + caller._limits.deadline)
-        token = credential.get() if isinstance(credential, Reloading) else credential
-        headers = {**({"Authorization": f"Bearer {token}"} if token else {}), **request.headers}
-        timeout = httpx.Timeout(STREAM_SILENCE_SECONDS, connect=CONNECT_SECONDS)
-        failures, has_started = [], False
-        for address in caller.addresses:
-            url = address + path_in(caller._namespace, path)
-            try:
-                with (
-                    caller._pool.borrow() as connection,
-                    connection.http.stream(
-                        request.method, url, content=request.content, headers=headers, timeout=timeout
-                    ) as response,
-                ):
-                    error = bytearray()
-                    for piece in response.iter_raw():
-                        if response.is_success:
-                            has_started = True
+        until, failures = time.monotonic() + caller._limits.deadline, []
+        permits = caller._acquire(until)
+        try:
+            token = caller._token(until)
+            for node, address in enumerate(caller.addresses):
+                response = Response(request.method)
+                try:
+                    with closing(self._pieces(node, request, token, response)) as pieces:
+                        for piece in pieces:
                             yield piece
-                        elif len(error) < ANSWER_BYTES_MAX:
-                            error += piece
-                    answer = Answer.of(response.status_code, response.headers, bytes(error))
-            except (httpx.HTTPError, OSError) as failure:
-                failures.append(f"{address}: {failure or type(failure).__name__}")
-                if has_started:
-                    break
-                continue
-            if not answer.sends_elsewhere():
-                answer.document()
-                return
-            failures.append(f"{address}: it has no leader, or is shutting down")
+                except OSError as error:
+                    failures.append(f"{address}: {judge(error, caller._distrust, is_sent=bool(response.status)).why}")
+                    if Answer(response.status).is_success():
+                        break
+                    continue
+                if not (answer := Answer.of(response)).sends_elsewhere():
+                    answer.document()
+                    return
+                failures.append(f"{address}: it has no leader, or is shutting down")
+        finally:
+            permits.release()
         raise Unreachable(failures, maybe_done=False)
+
+    def _pieces(self, node: int, request: Request, token: str | None, response: Response) -> Generator[bytes]:
+        """Yield the body of a success. That of an error stays in `response`."""
+        caller, pool, request_id = self._caller, self._caller._pool, self._caller._new_request_id()
+        if pool.is_closed:
+            raise ConnectionError("the client is closed")
+        start_timer = partial(pool.start_timer, node, STREAM_SILENCE_SECONDS, math.inf)
+        with closing(pool.take(Attempt(node, caller._limits.attempt, CONNECT_SECONDS), math.inf)) as connection:
+            connection.send(caller._request_bytes(node, request, token, request_id), start_timer())
+            while not response.is_complete:
+                connection.receive(response, start_timer())
+                if response.status:
+                    caller._verify_request_id(response, request_id)
+                if not Answer(response.status).is_success():
+                    if response.received_bytes > ANSWER_BYTES_MAX:
+                        return
+                elif response.body:
+                    yield response.take_body()
