@@ -13,6 +13,7 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use http_body_util::Full;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
+use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
 use crate::connector::Connector;
@@ -22,6 +23,13 @@ use crate::spread::LoadBalancer;
 use crate::{Error, trust};
 
 const DEFAULT_PORT: u16 = 8443;
+
+/// The requests that a node accepts at once on an HTTP/2 connection. More would wait inside the
+/// connection, where the wait looks like a node that hangs.
+const IN_FLIGHT_MAX: usize = 250;
+/// A node replaces a request id of more than 128 characters, and the client adds a dot and 32 random
+/// ones.
+const REQUEST_ID_PREFIX_MAX: usize = 95;
 
 /// The ALPN protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -37,7 +45,10 @@ pub struct Client {
     /// The source of a bearer token that can change: a token file or a login session. It is ignored
     /// if `headers` already has an `Authorization` header.
     pub(crate) credential: Option<Credential>,
+    pub(crate) has_certificate_files: bool,
     pub(crate) nodes: Arc<[String]>,
+    /// Limits the calls that have a request in flight.
+    pub(crate) in_flight: Arc<Semaphore>,
     /// The index of the node that responded last, which is tried first.
     pub(crate) preferred_node: Arc<AtomicUsize>,
     pub(crate) pinned: Option<usize>,
@@ -45,6 +56,7 @@ pub struct Client {
     pub(crate) headers: HeaderMap,
     pub(crate) namespace: Option<Arc<str>>,
     pub(crate) reason: Option<Arc<str>>,
+    pub(crate) request_id_prefix: Option<Arc<str>>,
     pub(crate) deadline: Duration,
     pub(crate) attempt_timeout: Duration,
 }
@@ -102,6 +114,7 @@ impl Client {
     pub fn starting_at(&self, index: usize) -> Self {
         Self {
             preferred_node: Arc::new(AtomicUsize::new(index % self.nodes.len())),
+            in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             ..self.clone()
         }
     }
@@ -115,7 +128,11 @@ impl Client {
     /// sessions work on every node at once. Other calls stay with the node that responded last.
     #[must_use]
     pub fn with_load_balancing(&self) -> Self {
-        Self { balancer: Some(Arc::new(LoadBalancer::new(self.nodes.len()))), ..self.clone() }
+        Self {
+            balancer: Some(Arc::new(LoadBalancer::new(self.nodes.len()))),
+            in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX * self.nodes.len())),
+            ..self.clone()
+        }
     }
 
     /// Returns a client that adds a header to every request, such as `X-Request-Id`, `If-Match` or
@@ -128,6 +145,19 @@ impl Client {
         let mut client = self.clone();
         client.headers.insert(name, value);
         Ok(client)
+    }
+
+    /// Returns a client whose request ids have the form `prefix.random`. The audit log records them,
+    /// so a prefix can say on whose behalf a program acts.
+    pub fn with_request_id_prefix(&self, prefix: &str) -> Result<Self, Error> {
+        let is_visible = prefix.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_visible || !(1..=REQUEST_ID_PREFIX_MAX).contains(&prefix.len()) {
+            return Err(Error::Local(format!(
+                "a request id prefix must be 1 to {REQUEST_ID_PREFIX_MAX} visible ASCII characters, \
+                 without spaces"
+            )));
+        }
+        Ok(Self { request_id_prefix: Some(prefix.into()), ..self.clone() })
     }
 
     /// Returns a client that authenticates with another token, session token or JWT.
@@ -277,13 +307,16 @@ impl Builder {
         Ok(Client {
             http: Arc::new(http),
             credential: self.credential,
+            has_certificate_files: self.certificate_files.is_some(),
             nodes: nodes.into(),
+            in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             preferred_node: Arc::default(),
             pinned: None,
             balancer: None,
             headers,
             namespace: None,
             reason: None,
+            request_id_prefix: None,
             deadline: self.deadline,
             attempt_timeout: self.attempt_timeout,
         })

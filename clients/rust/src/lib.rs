@@ -42,6 +42,12 @@
 //!
 //! Clones share their connections, so build one client per program.
 //!
+//! # Local encryption
+//!
+//! [`Client::envelopes`] encrypts messages and files of any size in this process, under data keys
+//! from the cluster, and can cache those keys. The Python client and the command line use the same
+//! formats.
+//!
 //! # Namespaces and sessions
 //!
 //! A client works in the namespace `default`; [`Client::in_namespace`] selects another.
@@ -61,6 +67,9 @@
 //! cluster applies it only once. [`Repeat`] sets whether a request may be retried, and
 //! [`Client::pinned`] makes a single attempt on one node.
 //!
+//! A client and its clones have at most 250 requests in flight, or that many for each node with load
+//! balancing. Further calls wait, which counts toward their deadline but not as a failed attempt.
+//!
 //! # Load balancing
 //!
 //! [`Client::with_load_balancing`] spreads cryptographic operations over all addresses.
@@ -73,18 +82,22 @@
 //!
 //! # Limitations
 //!
-//! The client does not cache responses or discover addresses from the cluster. The
-//! only environment variable that it reads is `SSL_CERT_FILE`.
+//! The client does not discover addresses from the cluster. The only
+//! environment variable that it reads is `SSL_CERT_FILE`.
 
 #![forbid(unsafe_code)]
 
 mod attempt_error;
+mod batches;
 mod calls;
 mod connect;
 mod connector;
 mod credential;
+mod digest;
 mod download;
+mod envelopes;
 mod error;
+pub mod formats;
 mod namespace;
 mod reloading;
 mod request;
@@ -94,9 +107,11 @@ mod spread;
 mod trust;
 mod web;
 
+pub use batches::batches;
 pub use calls::{Call, Place};
 pub use connect::{Builder, Client};
 pub use download::Download;
+pub use envelopes::{CacheLimits, EnvelopeItem, Envelopes, FileOptions, RewrapItem, RewrapMemo};
 pub use error::Error;
 pub use request::{Answered, Head, Repeat, Request, Response};
 pub use web::{Proxy, Web};

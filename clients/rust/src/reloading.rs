@@ -5,7 +5,8 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use zeroize::Zeroizing;
@@ -19,7 +20,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The inode, size and change time of each file.
 type Fingerprint = Vec<Option<(u64, u64, i64, i64)>>;
 
+/// Returns a number that no other call in this process returns.
+pub(crate) fn unique_id() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
 pub(crate) struct Reloading<T> {
+    pub(crate) id: u64,
     files: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, Error> + Send + Sync>,
     state: Mutex<State<T>>,
@@ -27,6 +35,8 @@ pub(crate) struct Reloading<T> {
 
 struct State<T> {
     value: Arc<T>,
+    /// How often the value was loaded again.
+    version: u64,
     fingerprint: Fingerprint,
     retry_at: Option<Instant>,
 }
@@ -39,11 +49,21 @@ impl<T> Reloading<T> {
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, Error> + Send + Sync + 'static,
     ) -> Self {
-        let state = State { value: Arc::new(initial), fingerprint: Vec::new(), retry_at: None };
-        Self { files, load: Box::new(load), state: Mutex::new(state) }
+        let state =
+            State { value: Arc::new(initial), version: 0, fingerprint: Vec::new(), retry_at: None };
+        Self { id: unique_id(), files, load: Box::new(load), state: Mutex::new(state) }
     }
 
     pub(crate) fn current(&self) -> Arc<T> {
+        Arc::clone(&self.reloaded().value)
+    }
+
+    /// Returns a number that changes whenever the value does.
+    pub(crate) fn version(&self) -> u64 {
+        self.reloaded().version
+    }
+
+    fn reloaded(&self) -> MutexGuard<'_, State<T>> {
         let file_fingerprint = |file: &PathBuf| {
             file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()))
         };
@@ -53,11 +73,15 @@ impl<T> Reloading<T> {
         {
             state.fingerprint = fingerprint;
             match (self.load)() {
-                Ok(value) => (state.value, state.retry_at) = (Arc::new(value), None),
+                Ok(value) => {
+                    state.value = Arc::new(value);
+                    state.version += 1;
+                    state.retry_at = None;
+                }
                 Err(_) => state.retry_at = Some(Instant::now() + RETRY_DELAY),
             }
         }
-        Arc::clone(&state.value)
+        state
     }
 }
 

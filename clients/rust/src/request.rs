@@ -12,6 +12,7 @@ use wire::Problem;
 use zeroize::Zeroizing;
 
 use crate::Error;
+use crate::formats::random;
 
 /// Whether a request may be retried after an attempt that got no response.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -60,14 +61,7 @@ impl Request {
 
     /// Creates a mutating request with a random `Idempotency-Key`.
     pub fn change(method: Method, path: impl Into<String>) -> Result<Self, Error> {
-        let mut key = [0; 16];
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "the client does not depend on the `crypto` crate"
-        )]
-        getrandom::fill(&mut key).map_err(|error| {
-            Error::Local(format!("cannot generate an idempotency key: {error}"))
-        })?;
+        let key = random::<16>()?;
         Ok(Self::new(method, path, Repeat::WithKey(hex::encode(key))))
     }
 

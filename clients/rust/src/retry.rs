@@ -17,10 +17,11 @@ use http::{StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::connect::capture_connection;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use wire::{Code, Problem};
 
 use crate::attempt_error::{AttemptError, classify_error};
+use crate::formats::random;
 use crate::{Client, Error, Repeat, Request, Response, namespace};
 
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
@@ -114,6 +115,12 @@ impl Client {
         deadline: Instant,
         round: &mut RetryRound,
     ) -> Option<Result<Response, Error>> {
+        let Ok(_permit) = timeout_at(deadline, self.in_flight.acquire()).await else {
+            let reason = "the client had too many other requests in flight".to_owned();
+            let node = self.preferred_node.load(Ordering::Relaxed);
+            round.failures.push((node, AttemptError::NotSent(reason)));
+            return None;
+        };
         let balancer = self.balancer.as_deref().filter(|_| request.is_operation());
         let mut untried: Vec<usize> = self.node_order().collect();
         while !untried.is_empty() && Instant::now() < deadline {
@@ -216,6 +223,13 @@ impl Client {
         *message.method_mut() = request.method.clone();
         *message.uri_mut() = uri;
         message.headers_mut().extend(self.headers.clone());
+        if let Some(prefix) = &self.request_id_prefix {
+            let unique =
+                random::<16>().map_err(|error| AttemptError::NotSent(error.to_string()))?;
+            let id = format!("{prefix}.{}", hex::encode(unique));
+            let id = id.parse().expect("the prefix is visible ASCII");
+            message.headers_mut().insert(wire::header::REQUEST_ID, id);
+        }
         message.headers_mut().extend(request.headers.clone());
         Ok(message)
     }

@@ -11,6 +11,7 @@ use wire::{Login, LoginMethod, Session};
 use zeroize::Zeroizing;
 
 use crate::credential::{Credential, SharedSession, bearer};
+use crate::digest::digest_of;
 use crate::reloading::credential_file;
 use crate::{Answered, Client, Error, Repeat, Request, Response};
 
@@ -147,7 +148,7 @@ impl Client {
         let token = new.token.map(Zeroizing::new);
         let value =
             bearer(&token.ok_or_else(|| Error::Local("the login returned no token".to_owned()))?)?;
-        session.store(value.clone(), new.expires_at);
+        session.store(digest_of(&[&request.body]), value.clone(), new.expires_at);
         Ok(value)
     }
 }

@@ -44,6 +44,14 @@ impl Client {
         self.usage("/v1/decrypt", item).await
     }
 
+    /// Decrypts ciphertexts of any keys in one request, and returns one result per item.
+    pub async fn decrypt_any_batch(
+        &self,
+        batch: Vec<Decrypt>,
+    ) -> Result<Results<Plaintext>, Error> {
+        self.batch("/v1/decrypt", batch).await
+    }
+
     /// Re-encrypts a ciphertext under the primary version of `key`, or under another key, without
     /// revealing the plaintext. If the new key is derived, `to_context` defaults to `context`.
     pub async fn reencrypt(&self, key: &str, item: &Reencrypt) -> Result<Ciphertext, Error> {

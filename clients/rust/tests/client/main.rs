@@ -1,5 +1,6 @@
 //! Tests the client against mock nodes that fail in scripted ways.
 
+mod envelopes;
 mod go_away;
 mod proxy;
 mod renewal;
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::{Client, Error, Repeat, Request};
+use futures_util::FutureExt;
 use http::{HeaderMap, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -32,6 +34,8 @@ enum MockReply {
     /// Responds with the 429 that follows many failed authentications.
     AuthThrottled,
     Keys,
+    /// Creates, decrypts and rewraps data keys.
+    DataKeys,
     /// Returns a one-hour session whose token is `s` followed by the request number.
     Session,
     /// Sends an HTTP/2 GOAWAY frame that names this stream as the last one processed.
@@ -171,6 +175,7 @@ async fn handle_request(
             let rest = r#""id":"s","principal":"p","groups":[]"#;
             json(200, format!(r#"{{"token":"s{nth}","expires_at":"{end}",{rest}}}"#))
         }
+        MockReply::DataKeys => json(200, envelopes::respond(&record.lock().unwrap()[nth], nth)),
         MockReply::InvalidJson => json(200, "<html>".to_owned()),
         MockReply::HangUp | MockReply::GoAway(_) => Err(std::io::Error::other("hangs up")),
         MockReply::Hang => std::future::pending().await,
@@ -239,6 +244,37 @@ async fn timeout_does_not_hide_an_earlier_error() {
     let client = client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     assert_eq!(client.key("a").await.unwrap_err().code(), Some(Code::NoLeader));
     assert!(node.requests().len() > 1);
+}
+
+/// Such a call has sent nothing, so the wait cannot cause a second request.
+#[tokio::test]
+async fn calls_beyond_the_limit_wait_in_the_client() {
+    let node = MockNode::start(&[MockReply::Hang]).await;
+    let client = Client::builder([&node.address]).ca_pem(node.ca.clone()).build().unwrap();
+    let mut stuck: Vec<_> = (0..250).map(|_| Box::pin(client.key("a"))).collect();
+    for call in &mut stuck {
+        assert!(tokio::task::unconstrained(call).now_or_never().is_none());
+    }
+    let error = client.with_deadline(Duration::from_millis(1)).key("a").await.unwrap_err();
+    assert!(
+        error.is_definite() && error.to_string().contains("too many other requests"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn request_ids_have_the_prefix_and_differ() {
+    let node = MockNode::start(&[MockReply::Keys]).await;
+    let client = client(&[&node], &[]);
+    let prefixed = client.with_request_id_prefix(&"p".repeat(95)).unwrap();
+    for _ in 0..2 {
+        prefixed.send(Request::get("/v1/keys")).await.unwrap();
+    }
+    let ids = [0, 1].map(|index| node.requests()[index].headers["x-request-id"].clone());
+    assert!(ids[0] != ids[1] && ids[0].len() == 128 && ids[0].as_bytes().starts_with(b"ppp"));
+    for bad in ["", "a b", "caf\u{e9}", "a\n", &"p".repeat(96)] {
+        assert!(client.with_request_id_prefix(bad).is_err(), "{bad}");
+    }
 }
 
 /// Behind a load balancer, only a new connection can reach a different node.
