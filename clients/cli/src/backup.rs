@@ -211,12 +211,13 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     let lacks_kit = download.head().without_kit && !options.without_kit;
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();
-    transfer(target, bar, move |target, bar| {
+    transfer(target.temporary().map(Into::into), bar, move |bar| {
+        let mut target = target;
         while let Some(chunk) = runtime.block_on(download.next())? {
             target.write_all(&chunk).map_err(CliError::local)?;
             bar.inc(chunk.len() as u64);
         }
-        Ok(())
+        target.finish().map_err(CliError::local)
     })
     .await?;
     let index = index.unwrap_or_default();

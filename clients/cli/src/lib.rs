@@ -90,7 +90,7 @@ pub enum Command {
     ///
     /// Requires the policy action `make_data_key`, not `encrypt`.
     Encrypt(operations::file::Encrypt),
-    /// Decrypt a file that `encrypt` wrote, or a ciphertext from the API
+    /// Decrypt a file that `encrypt` wrote, an envelope, or a ciphertext from the API
     ///
     /// Requires the policy action `decrypt`.
     Decrypt(operations::file::Decrypt),

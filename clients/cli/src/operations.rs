@@ -1,8 +1,9 @@
 //! Commands that perform cryptographic operations.
 
 pub(crate) mod agreement;
-pub(crate) mod batches;
 pub(crate) mod ciphertext;
+mod ciphertext_list;
+mod decrypt_input;
 pub(crate) mod file;
 pub(crate) mod jwt;
 pub(crate) mod random;

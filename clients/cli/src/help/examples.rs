@@ -135,6 +135,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "strongroom decrypt report.sealed --out report.pdf",
             "strongroom decrypt < disk.sealed > disk.img",
+            "strongroom decrypt --aad cards --local-aad row-1 card.envelope",
         ],
     ),
     (

@@ -6,17 +6,20 @@
 use std::path::Path;
 
 use clap::Args;
-use client::{Client, Error};
-use crypto::stream;
+use client::{Error, RewrapMemo, batches};
+use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use wire::{Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
 
-use crate::display::output::{facts, warn_if_compromised};
+use super::ciphertext_list::read;
+use crate::display::output::{facts, warn_if_compromised, write};
+use crate::display::progress::count_progress;
 use crate::display::target::STDIO_PATH;
-use crate::operations::batches::batches;
 use crate::operations::reencrypt_files::{self, Reencrypt};
-use crate::{CliError, GlobalOptions, input::source};
+use crate::{CliError, Format, GlobalOptions};
 
+/// How many batches are in flight, so that the cluster works while this program parses.
+const CONCURRENT_BATCHES: usize = 3;
 /// The maximum number of failed line numbers listed in an error.
 const MAX_LISTED_LINES: usize = 10;
 
@@ -93,55 +96,49 @@ async fn reencrypt_and_print(
     global: &GlobalOptions,
 ) -> Result<(), CliError> {
     let client = global.client()?;
-    let mut output = Vec::with_capacity(lines.len());
+    let memo = RewrapMemo::default();
+    let bar = count_progress("re-encrypting", lines.len());
+    let overhead = 2 * reencrypt.aad_and_context_bytes();
+    let send = async |batch: &[(usize, Bytes64)]| {
+        let items = || batch.iter().map(|(_, ciphertext)| reencrypt.item(ciphertext));
+        let mut results = client.reencrypt_batch(key, items().collect()).await?;
+        for (item, result) in items().zip(&mut results) {
+            if let Ok(Ciphertext { ciphertext, .. }) = result {
+                *ciphertext = memo.first_result(&item, std::mem::take(ciphertext));
+            }
+        }
+        bar.inc(batch.len() as u64);
+        Ok::<_, Error>(results)
+    };
+    let batches = batches(lines, |(_, ciphertext)| ciphertext.0.len() * 4 / 3 + overhead);
+    let mut responses = stream::iter(batches).map(&send).buffered(CONCURRENT_BATCHES);
+    let mut numbers = lines.iter().map(|(line, _)| *line);
+    let mut results = Vec::with_capacity(lines.len());
     let mut failed = Vec::new();
-    let overhead = 2 * reencrypt.aad_length();
-    for batch in batches(lines, |(_, ciphertext)| ciphertext.0.len() * 4 / 3 + overhead) {
-        for ((line, _), result) in batch.iter().zip(reencrypt.send(&client, key, batch).await?) {
+    while let Some(response) = responses.next().await {
+        for (result, line) in response?.into_iter().zip(&mut numbers) {
             match result {
-                Ok(ciphertext) => output.push(ciphertext),
-                Err(problem) => failed.push((*line, problem)),
+                Ok(ciphertext) => results.push(ciphertext),
+                Err(problem) => failed.push((line, problem)),
             }
         }
     }
+    bar.finish_and_clear();
     if let Some(problem) = summarize_failures(failed) {
         return Err(Error::from(problem).into());
     }
-    warn_if_compromised(output.iter().any(|output| output.compromised), key);
-    // Output a list even for one line, so that scripts always see the same shape.
-    global.show(&ReencryptOutput { results: output }, |output| {
-        output
-            .results
-            .iter()
-            .map(|output| output.ciphertext.to_string())
-            .collect::<Vec<_>>()
-            .join("\n")
-    })
-}
-
-/// Reads one base64 ciphertext per line, and returns each with its line number.
-fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
-    let path = source::resolve_path(list);
-    let bytes = files::read(path).map_err(CliError::unreadable)?;
-    if bytes.starts_with(stream::MAGIC) {
-        let reason = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
-             of piping it";
-        return Err(CliError::in_file(path, reason));
+    warn_if_compromised(results.iter().any(|result| result.compromised), key);
+    match global.format {
+        // Output a list even for one line, so that scripts always see the same shape.
+        Format::Json | Format::Yaml => global.show(&ReencryptOutput { results }, |_| String::new()),
+        // In pieces, because the list can be long.
+        Format::Table | Format::Wide | Format::Name => {
+            results.chunks(wire::BATCH_MAX).try_for_each(|piece| {
+                let line = |result: &Ciphertext| result.ciphertext.to_string() + "\n";
+                write(piece.iter().map(line).collect::<String>().as_bytes())
+            })
+        }
     }
-    let text = files::decode_text(&bytes)
-        .map_err(|reason| CliError::unreadable(reason.with_path(path)))?;
-    let parse = |(line, entry): (usize, &str)| {
-        let tip =
-            if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
-        let line_error =
-            |reason| CliError::local(format_args!("{}:{line}: {reason}{tip}", path.display()));
-        Bytes64::parse_ciphertext(entry).map(|ciphertext| (line, ciphertext)).map_err(line_error)
-    };
-    let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
-    if lines.is_empty() {
-        return Err(CliError::unreadable(files::FileErrorKind::Empty.with_path(path)));
-    }
-    Ok(lines)
 }
 
 impl Reencrypt {
@@ -158,18 +155,14 @@ impl Reencrypt {
         }
     }
 
-    fn aad_length(&self) -> usize {
-        self.aad.len() + self.to_aad.as_ref().map_or(0, String::len)
+    fn aad_and_context_bytes(&self) -> usize {
+        let to_aad = self.to_aad.as_ref().map_or(0, String::len);
+        self.aad.len() + to_aad + self.context.len() + self.to_context.len()
     }
 
-    async fn send(
-        &self,
-        client: &Client,
-        key: &str,
-        batch: &[(usize, Bytes64)],
-    ) -> Result<Vec<Result<Ciphertext, Problem>>, CliError> {
+    fn item(&self, ciphertext: &Bytes64) -> Item {
         let bytes = |text: &String| Bytes64(text.clone().into_bytes());
-        let item = |(_, ciphertext): &(usize, Bytes64)| Item {
+        Item {
             ciphertext: ciphertext.clone(),
             aad: bytes(&self.aad),
             to_key: self.to_key.clone(),
@@ -177,8 +170,7 @@ impl Reencrypt {
             accept_compromised: self.accept_compromised,
             context: bytes(&self.context),
             to_context: bytes(&self.to_context),
-        };
-        Ok(client.reencrypt_batch(key, batch.iter().map(item).collect()).await?)
+        }
     }
 }
 

@@ -5,27 +5,24 @@
 //! what a failed `decrypt` has written there is authentic but incomplete.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
-use crypto::SecretBytes;
-use crypto::stream::{self, StreamHeader};
+use client::formats::DataKey;
+use client::formats::envelope::{Envelope, EnvelopeCipher};
+use client::formats::file::{CHUNK_BYTES, FileReader};
 use indicatif::ProgressBar;
-use model_types::limits::PLAINTEXT_MAX;
 use tokio::sync::oneshot;
-use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme, VaultText};
+use wire::{Decrypt as DecryptBody, Scheme};
+use zeroize::Zeroizing;
 
+use super::decrypt_input::DecryptInput;
 use crate::choice::one_of;
 use crate::display::output::warn_if_compromised;
 use crate::display::target::{OutputTarget, STDIO_PATH, descriptor};
 use crate::signals::StopSignals;
-use crate::{CliError, GlobalOptions, input::source, input::user_file};
-
-/// The input size limit: enough for the longest API ciphertext as base64 in a UTF-16 file.
-const API_INPUT_MAX: u64 = 4 * PLAINTEXT_MAX as u64;
-/// An RSA ciphertext has no header, and is as long as the modulus.
-const RSA_CIPHERTEXT_BYTES: [usize; 3] = [256, 384, 512];
+use crate::{CliError, GlobalOptions, input::source};
 
 #[derive(Args, Debug)]
 pub struct Encrypt {
@@ -44,12 +41,15 @@ pub struct Encrypt {
 
 #[derive(Args, Debug)]
 pub struct Decrypt {
-    /// The name of the key; default: the key recorded in the file
+    /// The name of the key; default: the key recorded in the input
     #[arg(long, short)]
     key: Option<String>,
     /// The additional authenticated data that was given to `encrypt`
     #[arg(long, default_value = "")]
     aad: String,
+    /// The `local_aad` of an envelope, which is not sent to the cluster
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    local_aad: String,
     /// The context, which a derived key requires
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     context: String,
@@ -78,112 +78,88 @@ struct FileOptions {
 
 pub(crate) async fn encrypt(encrypt: Encrypt, global: &GlobalOptions) -> Result<(), CliError> {
     let Encrypt { key, aad, context, files } = encrypt;
-    let (mut source, bar) = source::open(&files.input)?;
+    let (source, bar) = source::open(&files.input)?;
     let target = files.create(0o666)?;
     if target.is_terminal() {
         return Err(CliError::local("ciphertext cannot go to a terminal: name a file with --out"));
     }
-    let request = DataKeyRequest {
-        bits: 256,
-        aad: aad.into_bytes().into(),
-        context: context.into_bytes().into(),
-        ..DataKeyRequest::default()
+    let temporary = target.temporary().map(Path::to_path_buf);
+    let options = client::FileOptions {
+        aad: aad.as_bytes(),
+        context: context.as_bytes(),
+        ..client::FileOptions::default()
     };
-    let created = global.client()?.data_key(&key, &request).await?;
-    let plaintext =
-        created.plaintext.ok_or_else(|| CliError::local("the response contains no data key"))?;
-    let data_key = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
-    let wrapped = created.ciphertext.0;
-    transfer(target, bar, move |target, bar| {
-        stream::encrypt(&data_key, &wrapped, &mut source, target, |result| bar.set_position(result))
-            .map(drop)
-            .map_err(CliError::local)
+    let mut writer = global.client()?.envelopes(None)?.writer(&key, target, &options).await?;
+    transfer(temporary, bar, move |bar| {
+        let mut source = BufReader::with_capacity(CHUNK_BYTES, source);
+        let copied = copy(&mut source, &mut writer, |bytes| bar.inc(bytes));
+        copied.and_then(|()| writer.finish()?.finish()).map_err(CliError::local)
     })
     .await
 }
 
 pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<(), CliError> {
-    let Decrypt { key, aad, context, scheme, accept_compromised, files } = decrypt;
+    let Decrypt { key, aad, local_aad, context, scheme, accept_compromised, files } = decrypt;
     let (mut source, bar) = source::open(&files.input)?;
     let client = global.client()?;
-    let has_key = key.is_some();
-    let read = tokio::task::spawn_blocking(move || {
-        read_ciphertext(&mut source, has_key).map(|read| (read, source))
-    });
-    let read = read.await.map_err(CliError::local)?;
-    let ((ciphertext, header), mut source) =
-        read.map_err(|error| source::read_error(&files.input, error))?;
-    // Only the owner may read the plaintext.
-    let target = files.create(0o600)?;
-    let aad = aad.into_bytes().into();
-    let context = context.into_bytes().into();
+    let read_error = |error| source::read_error(&files.input, error);
+    let input = DecryptInput::read(&mut source, key.is_some()).map_err(read_error)?;
+    if !local_aad.is_empty() && !matches!(input, DecryptInput::Envelope(_)) {
+        return Err(CliError::local("--local-aad is only for envelopes, and the input is not one"));
+    }
     let body = DecryptBody {
-        ciphertext,
-        aad,
+        ciphertext: input.ciphertext().map_err(|error| read_error(error.into()))?,
+        aad: aad.into_bytes().into(),
         scheme,
         accept_compromised,
-        context,
+        context: context.into_bytes().into(),
         ..DecryptBody::default()
     };
+    // Only the owner may read the plaintext.
+    let mut target = files.create(0o600)?;
     let opened = match &key {
         Some(key) => client.decrypt(key, &body).await?,
         None => client.decrypt_any(&body).await.map_err(with_other_causes)?,
     };
     warn_if_compromised(opened.compromised, &opened.key);
-    let plaintext = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
-    transfer(target, bar, move |target, bar| {
-        let Some(header) = header else {
-            return plaintext.expose(|bytes| target.write_all(bytes)).map_err(CliError::local);
-        };
-        stream::decrypt(&header, &plaintext, &mut source, target, |result| bar.set_position(result))
-            .map(drop)
-            .map_err(CliError::local)
-    })
-    .await
-}
-
-/// Reads the ciphertext to send to the cluster: the wrapped data key from an encrypted file's
-/// header, or else the whole input as an API ciphertext.
-fn read_ciphertext(
-    source: &mut impl Read,
-    has_key: bool,
-) -> Result<(Bytes64, Option<StreamHeader>), Box<dyn std::error::Error + Send + Sync>> {
-    // Zeroize the input: it may be saved `data-key` output, which includes the plaintext key.
-    let mut bytes = zeroize::Zeroizing::new(Vec::new());
-    source.take(stream::MAGIC.len() as u64).read_to_end(&mut bytes)?;
-    if *bytes == stream::MAGIC {
-        let header = StreamHeader::read(&mut bytes.as_slice().chain(source))?;
-        return Ok((Bytes64(header.wrapped_key().to_vec()), Some(header)));
-    }
-    source.take(API_INPUT_MAX).read_to_end(&mut bytes)?;
-    let text = files::decode_text(&bytes).unwrap_or_default();
-    let ciphertexts = text.split_whitespace().filter(|word| is_ciphertext(word));
-    if text.contains(VaultText::PREFIX)
-        && let Some(text) = files::single(ciphertexts, "ciphertexts")?
-        && VaultText::parse(text).is_ok()
-    {
-        if !has_key {
-            return Err("a ciphertext in Vault's form does not name its key: add --key".into());
+    let plaintext = opened.plaintext.into_zeroizing();
+    let temporary = target.temporary().map(Path::to_path_buf);
+    let write_plaintext = move |bar: &ProgressBar| {
+        match input {
+            DecryptInput::File(header) => {
+                let mut reader = FileReader::new(&header, &DataKey::new(plaintext)?, source);
+                copy(&mut reader, &mut target, |bytes| bar.inc(bytes))?;
+            }
+            DecryptInput::Envelope(bytes) => {
+                let cipher = EnvelopeCipher::new(&DataKey::new(plaintext)?);
+                let message = cipher.decrypt(&Envelope::parse(&bytes)?, local_aad.as_bytes())?;
+                target.write_all(&Zeroizing::new(message))?;
+            }
+            DecryptInput::Ciphertext(_) => target.write_all(&plaintext)?,
         }
-        return Ok((Bytes64::parse_ciphertext(text)?, None));
-    }
-    let ciphertext = user_file::decode_bytes(&bytes, "ciphertext")?;
-    let may_be_rsa = RSA_CIPHERTEXT_BYTES.contains(&ciphertext.0.len());
-    if crypto::Header::parse(&ciphertext.0).is_ok() || (may_be_rsa && has_key) {
-        return Ok((ciphertext, None));
-    }
-    if ciphertext.0.starts_with(stream::MAGIC) {
-        return Err("it is an encrypted file in base64: decode it with `base64 -di FILE`".into());
-    }
-    let tip = if may_be_rsa { "; an RSA ciphertext needs --key" } else { "" };
-    Err(format!("{}, nor a single ciphertext of its API{tip}", stream::StreamError::NotEncrypted)
-        .into())
+        target.finish()
+    };
+    transfer(temporary, bar, |bar| write_plaintext(bar).map_err(CliError::local)).await
 }
 
-/// Whether a word is a ciphertext in Vault's form, or a native one in base64.
-fn is_ciphertext(word: &str) -> bool {
-    VaultText::parse(word).is_ok()
-        || Bytes64::parse(word).is_ok_and(|bytes| crypto::Header::parse(&bytes.0).is_ok())
+/// Copies straight from the source's buffer, and reports the size of each piece. `io::copy` would
+/// move a chunk in pieces of 8 KiB.
+pub(super) fn copy(
+    source: &mut dyn BufRead,
+    target: &mut dyn Write,
+    mut progress: impl FnMut(u64),
+) -> io::Result<()> {
+    loop {
+        let piece = match source.fill_buf() {
+            Ok([]) => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            piece => piece?,
+        };
+        target.write_all(piece)?;
+        let count = piece.len();
+        source.consume(count);
+        progress(count as u64);
+    }
 }
 
 /// Extends a decryption error to say that the key may be in another namespace, or forbidden to the
@@ -200,23 +176,21 @@ fn with_other_causes(mut error: client::Error) -> client::Error {
     error
 }
 
-/// Runs blocking work on a thread. Leaves no temporary file when the work fails or is interrupted.
+/// Runs blocking work on a thread, and deletes the output's `temporary` file after an interruption.
 ///
 /// The thread does not belong to the runtime: a read of stdin may hang forever, and the process must be
 /// able to end without it.
 pub(crate) async fn transfer(
-    mut target: OutputTarget,
+    temporary: Option<PathBuf>,
     bar: ProgressBar,
-    work: impl FnOnce(&mut OutputTarget, &ProgressBar) -> Result<(), CliError> + Send + 'static,
+    work: impl FnOnce(&ProgressBar) -> Result<(), CliError> + Send + 'static,
 ) -> Result<(), CliError> {
-    let temporary = target.temporary().map(Path::to_path_buf);
     let mut signals = StopSignals::install()?;
     let (sender, receiver) = oneshot::channel();
     #[expect(clippy::disallowed_methods, reason = "a runtime would wait for a read that hangs")]
     std::thread::spawn(move || {
-        let outcome = work(&mut target, &bar);
+        let outcome = work(&bar);
         bar.finish_and_clear();
-        let outcome = outcome.and_then(|()| target.finish().map_err(CliError::local));
         // Ignore a send error: the receiver is dropped after SIGINT or SIGTERM.
         let _ = sender.send(outcome);
     });
@@ -245,28 +219,5 @@ impl FileOptions {
             )));
         }
         Ok(target)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_must_have_only_one_ciphertext() {
-        let header = crypto::Header { suite: crypto::Suite::XAes256Gcm, key: [1; 16], version: 1 };
-        let key = SecretBytes::from_zeroizing(vec![7; 32].into());
-        let encrypt = || Bytes64(crypto::encrypt(header, &key, b"", b"x").unwrap());
-        let native = encrypt();
-        for (file, is_accepted) in [
-            ("Key Value\nciphertext vault:v1:AAAA\nkey_version 1\n".to_owned(), true),
-            ("vault:v1:AAAA\nvault:v1:AAAA\n".to_owned(), true),
-            ("vault:v1:AAAA\nvault:v1:BBBB\n".to_owned(), false),
-            (format!("{native}\nvault:v1:AAAA\n"), false),
-            (format!("ciphertext {native}\nkey k\n"), true),
-            (format!("ciphertext {native}\nciphertext {}\n", encrypt()), false),
-        ] {
-            assert_eq!(read_ciphertext(&mut file.as_bytes(), true).is_ok(), is_accepted, "{file}");
-        }
     }
 }

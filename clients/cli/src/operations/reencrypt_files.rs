@@ -112,6 +112,7 @@ fn run_job(
             options.key.as_deref(),
             options.to_key.as_deref(),
         )?,
+        memo: client::RewrapMemo::default(),
         queue: Vec::new(),
         pointer_matched: None,
         fatal_error: None,

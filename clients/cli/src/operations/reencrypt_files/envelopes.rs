@@ -1,33 +1,32 @@
 //! Re-encrypts files written by `strongroom encrypt`.
 //!
 //! Normally only the header changes, and the data key never leaves the cluster. If the data key may
-//! be compromised, the file gets a new one. The plaintext is then piped between two threads and
-//! never written to disk.
+//! be compromised, the file gets a new one. Its plaintext is never written to disk.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufReader, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 
+use client::batches;
+use client::formats::DataKey;
+use client::formats::file::{CHUNK_BYTES, FileHeader, FileReader, FileWriter};
 use crypto::SecretBytes;
-use crypto::stream::{self, StreamError, StreamHeader};
 use wire::{Decrypt, Encrypt, Reencrypt};
 
 use super::replacement::{self, FileReplacement};
 use super::report::ItemError;
 use super::state::{QueuedFile, ReencryptJob};
-use crate::operations::batches::batches;
+use crate::operations::file::copy;
 
 /// The maximum number of files re-encrypted per API request. It is small because, after an
 /// interruption, the data keys prepared for the remaining files of the batch are wasted.
 const MAX_FILES_PER_BATCH: usize = 64;
-const DATA_KEY_BYTES: usize = 32;
 
 /// A file's current data key and its replacement.
 struct DataKeys {
-    old: SecretBytes,
+    old: DataKey,
     new: SecretBytes,
 }
 
@@ -38,7 +37,7 @@ impl ReencryptJob<'_> {
         if self.queue.iter().any(|waiting| waiting.identity == identity) {
             return Ok(());
         }
-        let header = StreamHeader::read(&mut file).map_err(ItemError::local)?;
+        let header = FileHeader::read(&mut file).map_err(ItemError::local)?;
         let wrapped = header.wrapped_key().to_vec();
         // If the user wants new data keys, also process files whose data key was merely rewrapped
         // by an earlier run. They look up to date, but the same data key was once wrapped under an
@@ -95,11 +94,15 @@ impl ReencryptJob<'_> {
 
     /// Writes a copy of the file with a new header. An in-place update is not possible: the header
     /// grows, and the write would not be atomic.
-    fn rewrap_header(&self, envelope: &QueuedFile, wrapped: &[u8]) -> Result<(), StreamError> {
+    fn rewrap_header(&self, envelope: &QueuedFile, wrapped: &[u8]) -> io::Result<()> {
         let (header, mut source, mut replacement) = self.begin(envelope)?;
         replacement.writer.write_all(&header.rewrapped(wrapped)?)?;
-        io::copy(&mut source, &mut replacement.writer)?;
-        Ok(replacement.finish()?)
+        copy(
+            &mut BufReader::with_capacity(CHUNK_BYTES, &mut source),
+            &mut replacement.writer,
+            |_| (),
+        )?;
+        replacement.finish()
     }
 
     fn open_data_keys<'e>(&mut self, batch: &'e [QueuedFile]) -> Vec<(&'e QueuedFile, DataKeys)> {
@@ -116,10 +119,10 @@ impl ReencryptJob<'_> {
         let mut opened = Vec::new();
         for (envelope, result) in batch.iter().zip(results) {
             let keys = result.and_then(|old| {
-                let old = SecretBytes::from_zeroizing(old.plaintext.into_zeroizing());
+                let old = DataKey::new(old.plaintext.into_zeroizing()).map_err(ItemError::local)?;
                 Ok(DataKeys {
                     old,
-                    new: SecretBytes::random(DATA_KEY_BYTES).map_err(ItemError::local)?,
+                    new: SecretBytes::random(DataKey::BYTES).map_err(ItemError::local)?,
                 })
             });
             match keys {
@@ -156,7 +159,7 @@ impl ReencryptJob<'_> {
     fn record_outcome(
         &mut self,
         envelope: &QueuedFile,
-        outcome: Result<Result<(), StreamError>, ItemError>,
+        outcome: Result<io::Result<()>, ItemError>,
     ) {
         match outcome {
             Ok(Ok(())) => {
@@ -176,49 +179,25 @@ impl ReencryptJob<'_> {
     fn begin(
         &self,
         envelope: &QueuedFile,
-    ) -> Result<(StreamHeader, impl io::Read + Send, FileReplacement), StreamError> {
+    ) -> io::Result<(FileHeader, impl io::Read, FileReplacement)> {
         let file = File::open(&envelope.path)?;
         let before = file.metadata()?;
         let mut source =
             InterruptibleReader { source: self.bar.wrap_read(file), interrupted: self.interrupted };
-        let header = StreamHeader::read(&mut source)?;
+        let header = FileHeader::read(&mut source)?;
         if header.wrapped_key() != envelope.wrapped {
-            return Err(replacement::changed().into());
+            return Err(replacement::changed());
         }
         Ok((header, source, FileReplacement::begin(&envelope.path, before)?))
     }
 
-    fn rewrite(
-        &self,
-        envelope: &QueuedFile,
-        keys: &DataKeys,
-        wrapped: &[u8],
-    ) -> Result<(), StreamError> {
-        let (header, mut source, mut replacement) = self.begin(envelope)?;
-        let (mut plaintext, mut into_pipe) = io::pipe()?;
-        thread::scope(|scope| {
-            let decrypting = thread::Builder::new()
-                .name("decrypt".to_owned())
-                .spawn_scoped(scope, move || {
-                    stream::decrypt(&header, &keys.old, &mut source, &mut into_pipe, |_| ())
-                })?;
-            let encrypted = stream::encrypt(
-                &keys.new,
-                wrapped,
-                &mut plaintext,
-                &mut replacement.writer,
-                |_| (),
-            );
-            // Close the pipe, so that the decrypting thread does not block forever after a failed
-            // write.
-            drop(plaintext);
-            // Check the decrypting thread's result too. If it fails, the encrypting side only sees
-            // its input end early, and would report success for a truncated file.
-            let decrypted =
-                decrypting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            encrypted.and(decrypted)
-        })?;
-        Ok(replacement.finish()?)
+    fn rewrite(&self, envelope: &QueuedFile, keys: &DataKeys, wrapped: &[u8]) -> io::Result<()> {
+        let (header, source, mut replacement) = self.begin(envelope)?;
+        let new_key = DataKey::new(keys.new.expose(|bytes| bytes.to_vec().into()))?;
+        let mut writer = FileWriter::new(&new_key, wrapped, &mut replacement.writer)?;
+        copy(&mut FileReader::new(&header, &keys.old, source), &mut writer, |_| ())?;
+        writer.finish()?;
+        replacement.finish()
     }
 
     fn record_failure(&mut self, envelope: &QueuedFile, reason: ItemError) {

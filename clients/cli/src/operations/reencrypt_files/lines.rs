@@ -9,6 +9,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::ops::Range;
 use std::path::Path;
 
+use client::batches;
 use serde_json::value::RawValue;
 use wire::{BATCH_MAX, Bytes64, Reencrypt};
 
@@ -17,7 +18,6 @@ use super::pointer::JsonPointer;
 use super::replacement::FileReplacement;
 use super::report::ItemError;
 use super::state::ReencryptJob;
-use crate::operations::batches::batches;
 
 pub(super) const LINE_MAX: usize = 16 << 20;
 /// The target size of the chunks in which a JSON lines file is processed. A chunk holds whole
@@ -226,9 +226,10 @@ impl ReencryptJob<'_> {
         moved: &mut BTreeMap<OldVersion, u64>,
     ) -> Vec<(Range<usize>, Bytes64)> {
         items.sort_by(|one, other| one.old.key.cmp(&other.old.key));
-        let to_aad_length = self.options.to_aad.as_ref().map_or(0, String::len);
+        let shared_bytes =
+            self.options.to_aad.as_ref().map_or(0, String::len) + self.options.context.len();
         let size = |item: &OutdatedValue| {
-            (item.ciphertext.0.len() + item.aad.0.len() + to_aad_length) * 4 / 3
+            (item.ciphertext.0.len() + item.aad.0.len() + shared_bytes) * 4 / 3
         };
         let groups = items.chunk_by(|one, other| one.old.key == other.old.key);
         let mut new = Vec::with_capacity(items.len());
@@ -242,14 +243,16 @@ impl ReencryptJob<'_> {
                 context: self.context(),
                 ..Reencrypt::default()
             };
-            let bodies = batch.iter().map(body).collect();
-            let results = self
-                .send_batch(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, bodies));
-            for (item, result) in batch.iter().zip(results) {
+            let bodies: Vec<_> = batch.iter().map(body).collect();
+            let results = self.send_batch(batch.len(), |cluster| {
+                cluster.reencrypt(&batch[0].old.key, bodies.clone())
+            });
+            for ((item, body), result) in batch.iter().zip(&bodies).zip(results) {
                 match result {
                     Ok(output) => {
                         *moved.entry(item.old.clone()).or_default() += 1;
-                        new.push((item.range.clone(), output.ciphertext));
+                        let ciphertext = self.memo.first_result(body, output.ciphertext);
+                        new.push((item.range.clone(), ciphertext));
                     }
                     Err(reason) => {
                         self.report.add_remaining(item.old.clone(), 1);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use client::Error;
+use client::{Error, RewrapMemo};
 use indicatif::ProgressBar;
 use wire::{Bytes64, Code};
 
@@ -18,6 +18,8 @@ pub(super) struct ReencryptJob<'a> {
     pub(super) cluster: &'a dyn KeyApi,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) classifier: CiphertextClassifier,
+    /// Keeps rows that share a wrapped data key sharing it.
+    pub(super) memo: RewrapMemo,
     /// Encrypted files queued for the next batch request.
     pub(super) queue: Vec<QueuedFile>,
     /// For each `--pointer`, whether it has matched a value in any line. `None` until a line is

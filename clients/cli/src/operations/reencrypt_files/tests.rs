@@ -1,11 +1,13 @@
 //! Tests re-encryption of real files against an in-memory mock cluster.
 
 use std::cell::{Cell, RefCell};
+use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::PathBuf;
 
 use client::Error;
-use crypto::stream::{self, StreamHeader};
+use client::formats::DataKey;
+use client::formats::file::{FileHeader, FileReader, FileWriter};
 use crypto::{Header, SecretBytes, Suite};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -139,17 +141,20 @@ impl Fixture {
     fn write_envelope(&self, name: &str, key: &str, version: u32, plaintext: &[u8]) {
         let data_key = SecretBytes::random(32).unwrap();
         let wrapped = data_key.expose(|bytes| encrypted(key, version, b"", bytes));
-        let mut file = fs::File::create(self.path(name)).unwrap();
-        stream::encrypt(&data_key, &wrapped.0, &mut &*plaintext, &mut file, |_| ()).unwrap();
+        let data_key = DataKey::new(data_key.expose(<[u8]>::to_vec).into()).unwrap();
+        let file = fs::File::create(self.path(name)).unwrap();
+        let mut writer = FileWriter::new(&data_key, &wrapped.0, file).unwrap();
+        writer.write_all(plaintext).unwrap();
+        writer.finish().unwrap();
     }
 
     fn read_envelope(&self, name: &str, key: &str, aad: &[u8]) -> (u32, Vec<u8>) {
         let mut file = fs::File::open(self.path(name)).unwrap();
-        let header = StreamHeader::read(&mut file).unwrap();
+        let header = FileHeader::read(&mut file).unwrap();
         let data_key =
-            SecretBytes::from_zeroizing(decrypted(key, aad, header.wrapped_key()).unwrap().into());
+            DataKey::new(decrypted(key, aad, header.wrapped_key()).unwrap().into()).unwrap();
         let mut plaintext = Vec::new();
-        stream::decrypt(&header, &data_key, &mut file, &mut plaintext, |_| ()).unwrap();
+        FileReader::new(&header, &data_key, file).read_to_end(&mut plaintext).unwrap();
         (Header::parse(header.wrapped_key()).unwrap().version, plaintext)
     }
 
@@ -325,7 +330,7 @@ fn concurrent_append_is_not_lost() {
     fixture.before_batch.set(|fixture, _| {
         let mut file =
             fs::OpenOptions::new().append(true).open(fixture.path("rows.jsonl")).unwrap();
-        std::io::Write::write_all(&mut file, b"{}\n").unwrap();
+        file.write_all(b"{}\n").unwrap();
         Ok(())
     });
     let (report, code) = fixture.run("--pointer /c");

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
-use crypto::stream::MAGIC;
+use client::formats::file::MAGIC;
 
 use super::replacement;
 use super::report::ItemError;
