@@ -98,7 +98,13 @@ def given(**values: object) -> dict[str, object]:
 def _plain(value: object) -> object:
     """The value in types that msgspec writes as the API expects them."""
     if isinstance(value, TakesBytes):
-        value = given_fields(value)
+        # One pass, because a batch has many of these.
+        kind: type = type(value)
+        return {
+            name: item if type(item) in JSON_TYPES else _plain(item)
+            for name in _hints(kind)
+            if (item := getattr(value, name)) is not None and item is not False
+        }
     match value:
         case dict() | Mapping():
             return {name: item if type(item) in JSON_TYPES else _plain(item) for name, item in value.items()}

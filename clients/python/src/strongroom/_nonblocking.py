@@ -1,6 +1,7 @@
 """How the `async` client waits. `_blocking` has the same names for the other client."""
 
 import socket
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -33,10 +34,26 @@ async def resolve(host: str, port: int, seconds: float) -> Sequence[tuple[Any, .
 
 async def wait_for_socket(tcp: socket.socket, seconds: float, *, to_write: bool = False) -> bool:
     """Return whether the socket became ready within `seconds`."""
-    with anyio.move_on_after(seconds):
-        await (anyio.wait_writable if to_write else anyio.wait_readable)(tcp.fileno())
-        return True
-    return False
+    loop, descriptor = event_loop(), tcp.fileno()
+    # Every call waits for a response, and anyio would add a quarter to its CPU time. Trio and Windows still need it.
+    if to_write or loop is None or sys.platform == "win32":
+        with anyio.move_on_after(seconds):
+            await (anyio.wait_writable if to_write else anyio.wait_readable)(descriptor)
+            return True
+        return False
+    is_ready: asyncio.Future[bool] = loop.create_future()
+    loop.add_reader(descriptor, _settle, is_ready, True)
+    timeout = loop.call_later(seconds, _settle, is_ready, False)
+    try:
+        return await is_ready
+    finally:
+        timeout.cancel()
+        loop.remove_reader(descriptor)
+
+
+def _settle(future: asyncio.Future[bool], result: bool) -> None:
+    if not future.done():
+        future.set_result(result)
 
 
 class Semaphore:
