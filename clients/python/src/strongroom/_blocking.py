@@ -14,8 +14,8 @@ from contextlib import suppress
 from typing import Any
 lazy from asyncio import AbstractEventLoop
 
-WAIT_SECONDS_MAX = 3600.0
-"""A queue rejects an infinite timeout."""
+RECHECK_SECONDS = 0.01
+"""On average, one waiter checks for a permit this often, because gevent's queues do not wake another native thread."""
 
 
 def sleep(seconds: float) -> None:
@@ -61,7 +61,7 @@ class Semaphore:
                 if (left := until - time.monotonic()) <= 0:
                     return False
                 with suppress(queue.Empty):
-                    waiter.get(timeout=min(left, WAIT_SECONDS_MAX))
+                    waiter.get(timeout=min(left, RECHECK_SECONDS * len(self._waiters)))
             return True
         finally:
             self._waiters.remove(waiter)
