@@ -33,11 +33,16 @@ class Seen:
 
 @dataclass
 class Node:
-    """`script` is what it does with each request, in order; the last one for ever. A function is given the request."""
+    """`script` is what it does with each request, in order; the last one for ever. A function is given the request.
+
+    Bytes are sent as they are, and then the node closes the connection.
+    """
 
     script: list[Any]
     address: str = ""
     seen: list[Seen] = field(default_factory=list)
+    closed: threading.Event = field(default_factory=threading.Event)
+    """Set when the node has closed a connection."""
     ended: threading.Event = field(default_factory=threading.Event)
 
 
@@ -119,6 +124,7 @@ class Connection(http.server.BaseHTTPRequestHandler):
     def finish(self) -> None:
         super().finish()
         self.request.close()
+        self.server.node.closed.set()
 
     def log_message(self, *arguments: Any) -> None:
         """Not a word."""
@@ -138,6 +144,10 @@ class Connection(http.server.BaseHTTPRequestHandler):
             node.ended.wait(10)
         if does in (HANG, HANG_UP):
             self.close_connection = True
+            return
+        if isinstance(does, bytes):
+            self.close_connection = True
+            self.wfile.write(does)
             return
         if does in (SLOW_HEAD, SLOW_BODY):
             self.dribble(b"HTTP/1.1 200 OK\r\nX-Long: " if does == SLOW_HEAD else b"HTTP/1.1 200 OK\r\n\r\n")

@@ -174,6 +174,25 @@ def test_a_batch_answers_in_order_with_its_problems(cluster: Any, name: str) -> 
     assert isinstance(lost, Problem)
 
 
+def test_a_batch_across_keys_is_one_request(cluster: Any, name: str) -> None:
+    other, disabled = (cluster.keys.create(f"{name}-{suffix}").name for suffix in "ab")
+    items = [Decrypt(cluster.encrypt(key, key.encode(), aad=b"1").ciphertext, b"1") for key in [name, other, disabled]]
+    cluster.keys.disable(disabled)
+    first, second, *failed = cluster.decrypt_any_batch([*items, items[0].ciphertext])
+    assert [(it.key, it.plaintext.decode()) for it in (first, second)] == [(name, name), (other, other)]
+    assert [type(problem) for problem in failed] == [problems.WrongState, problems.CryptographicFailure]
+    assert len({result.receipt for result in [first, second, *failed]}) == 1
+
+
+def test_the_longest_request_id_prefix_reaches_the_audit_log(cluster: Any, name: str) -> None:
+    prefix = 'ticket-4711,"ann"'.ljust(95, "x")
+    view = cluster.with_request_id_prefix("replaced").with_deadline(20).with_request_id_prefix(prefix)
+    receipts = [client.encrypt(name, b"x").receipt for client in (view, view.in_namespace("default"), cluster)]
+    first, second, plain = (cluster.api.show_audit_entry(receipt)["request_id"] for receipt in receipts)
+    assert first != second
+    assert (first[:96], second[:96], len(plain)) == (f"{prefix}.", f"{prefix}.", 32)
+
+
 def test_a_batch_has_any_size(cluster: Any, name: str) -> None:
     """More items than a request may have, more bytes, and items that fit into none."""
     texts = [f"row {row}".encode() for row in range(2500)] + [bytes([row]) * 65_536 for row in range(40)]

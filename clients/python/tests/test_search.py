@@ -12,16 +12,20 @@ from strongroom.problems import ConfigurationError, OutcomeUnknown, Unreachable
 OK, GONE = Answer(200, b"{}"), Answer(404, b'{"code": "not_found"}')
 BUSY, BARRED = Answer(503, b'{"code": "no_leader"}', 1), Answer(401, b'{"code": "unauthenticated"}')
 LIMITED, LOST = Answer(429, b'{"code": "rate_limited"}', 3), Answer(504, b'{"code": "outcome_unknown"}')
+TOO_SLOW = Answer(429, b'{"code": "rate_limited", "subcode": "deadline"}', 1)
 CLOSED, HUNG = Failure(Happened.NOTHING, "refused"), Failure(Happened.UNKNOWN, "no answer")
 FOREIGN = Failure(Happened.HOPELESS, "certificate")
 PROXY = [Answer(status, b"<html>") for status in (502, 503, 504)]
 
 
-def walk(*outcomes: Outcome, nodes: int = 1, change: bool = False, deadline: float = 10.0, each: float = 0.0) -> Any:
+def walk(
+    *outcomes: Outcome, nodes: int = 1, change: bool = False, deadline: float = 10.0, each: float = 0.0, **options: Any
+) -> Any:
     """The nodes that are asked, the pauses between, and the answer. Each attempt takes `each` seconds."""
     now, left = 0.0, list(outcomes)
     walked: list[int | Pause] = []
-    steps = search([f"n{node}" for node in range(nodes)], 0, Limits(deadline, 5), is_change=change, clock=lambda: now)
+    addresses = [f"n{node}" for node in range(nodes)]
+    steps = search(addresses, 0, Limits(deadline, 5), is_change=change, clock=lambda: now, **options)
     step = next(steps)
     while not isinstance(step, Done):
         if isinstance(step, Attempt):
@@ -44,6 +48,15 @@ def walk(*outcomes: Outcome, nodes: int = 1, change: bool = False, deadline: flo
         ([HUNG, OK], {"nodes": 2, "change": True}, [0, 1, OK]),
         ([BUSY, BUSY, BUSY, OK], {}, [0, Pause(0.05), 0, Pause(0.1), 0, Pause(0.2), 0, OK]),
         ([LIMITED, OK], {}, [0, Pause(3), 0, OK]),
+        ([LIMITED, LIMITED, OK], {"nodes": 3}, [0, Pause(3), 1, Pause(3), 2, OK]),
+        ([LIMITED, OK], {"nodes": 3, "choose": min}, [0, 1, OK]),
+        ([LIMITED], {"nodes": 3, "deadline": 2.0}, [0, LIMITED]),
+        ([TOO_SLOW, OK], {}, [0, Pause(1), 0, OK]),
+        ([TOO_SLOW], {"is_divisible": True}, [0, TOO_SLOW]),
+        ([LIMITED, OK], {"is_divisible": True}, [0, Pause(3), 0, OK]),
+        # The random part grows with each 429, and leaves time for another attempt.
+        ([LIMITED] * 3 + [OK], {"jitter": lambda: 1, "deadline": 24}, [0, Pause(6), 0, Pause(9), 0, Pause(6), 0, OK]),
+        ([BUSY, OK], {"jitter": lambda: 1}, [0, Pause(0.0625), 0, OK]),
         # Only a change can be lost: this token was bad before.
         ([HUNG, BARRED], {}, [0, Pause(0.05), 0, BARRED]),
         ([BUSY], {"deadline": 0.1}, [0, Pause(0.05), 0, BUSY]),
@@ -96,3 +109,11 @@ def test_no_attempt_begins_after_the_deadline() -> None:
     for limits in [(0, 1), (1, 0), (float("nan"), 1)]:
         with pytest.raises(ConfigurationError):
             Limits(*limits)
+
+
+def test_the_limits_double_only_if_every_node_timed_out() -> None:
+    late = Failure(Happened.UNKNOWN, "no answer", is_timeout=True)
+    steps = search(["n0", "n1"], 0, Limits(100, 5), is_change=False, clock=lambda: 0)
+    outcomes = [None, late, BUSY, None, late, late, None]
+    attempts = [step for step in map(steps.send, outcomes) if isinstance(step, Attempt)]
+    assert [(it.limit, it.connect_limit) for it in attempts] == [(5, 1)] * 4 + [(10, 2)]
