@@ -67,7 +67,8 @@ class AsyncEncryption(AsyncUses):
     ) -> Ciphertext:
         """Encrypt the same plaintext again: under the newest version, another key or another `aad`.
 
-        The plaintext does not leave the cluster.
+        The plaintext does not leave the cluster. You need the permission `reencrypt_from` for `key`, and `reencrypt_to`
+        for the target.
         """
         item = Reencrypt(ciphertext, aad, to_key, to_aad, accept_compromised, context, to_context)
         return await self._use(key, "/reencrypt", item, Ciphertext)

@@ -68,7 +68,8 @@ class Encryption(Uses):
     ) -> Ciphertext:
         """Encrypt the same plaintext again: under the newest version, another key or another `aad`.
 
-        The plaintext does not leave the cluster.
+        The plaintext does not leave the cluster. You need the permission `reencrypt_from` for `key`, and `reencrypt_to`
+        for the target.
         """
         item = Reencrypt(ciphertext, aad, to_key, to_aad, accept_compromised, context, to_context)
         return self._use(key, "/reencrypt", item, Ciphertext)

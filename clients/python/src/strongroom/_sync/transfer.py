@@ -16,14 +16,18 @@ from .changes import Changes
 
 
 class Transfer(Changes):
-    """The part of `client.keys` that moves material. To take it out needs the roles `officer` and `user` at once."""
+    """The part of `client.keys` that moves material. No role allows taking it out.
+
+    A policy must permit `export_key` for an export, and `back_up_key` for a backup.
+    """
 
     def import_material(
         self, name: str, material: bytes, *, material_expires_at: datetime | None = None, new_version: bool = False
     ) -> Key:
         """Bring raw bytes, a seed or PKCS#8 DER into a key whose `origin` is `external`. Needs `cryptography`.
 
-        This is `import_parameters`, `sealing.seal` and `import_sealed`. After an indefinite error, read the key.
+        This is `import_parameters`, `sealing.seal` and `import_sealed`, so it makes two requests, which need the
+        permissions `import_parameters` and `import_key`. After an indefinite error, read the key.
         After `ApprovalRequired`, repeat the call on this client with the same arguments once it is approved.
         """
         only_bytes(material=material)
