@@ -89,7 +89,7 @@ class Encryption(Uses):
     def decrypt_any_batch(self, items: Iterable[Decrypt | bytes]) -> list[Plaintext | Problem]:
         """Decrypt any number of items, each with the key that its ciphertext names, which is the `key` of its result.
 
-        A key that is disabled, destroyed or forbidden fails only its own items.
+        A key that cannot be used fails only its own items: with `CryptographicFailure` if you may not use it.
         """
         return self._batch(Plaintext, None, "/decrypt", items_of(Decrypt, items))
 
