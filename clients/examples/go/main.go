@@ -1,105 +1,66 @@
-// Encrypts and decrypts each line of the input, with login renewal and failover.
+// Encrypts or decrypts the pages of its input, each of which is a JSON array of rows.
 package main
 
 import (
-	"bufio"
-	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"log"
-	"net/http"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
-	"time"
-
-	strongroom "example/generated"
 )
 
-// A cluster remembers a node and a session. Give each goroutine its own copy.
-type cluster struct {
-	*strongroom.APIClient
-	node    int
-	token   string
-	renewAt time.Time
+type row struct {
+	Key       string  `json:"key"`
+	AAD       string  `json:"aad"`
+	LocalAAD  string  `json:"local_aad"`
+	Plaintext *string `json:"plaintext,omitzero"`
+	Envelope  []byte  `json:"envelope,omitzero"`
+	Error     string  `json:"error,omitzero"`
+}
+
+func (r row) item(data []byte) item {
+	return item{key: r.Key, aad: []byte(r.AAD), localAAD: []byte(r.LocalAAD), data: data}
 }
 
 func main() {
+	commands := map[string]func(*cluster, []row){"encrypt": encryptRows, "decrypt": decryptRows}
+	if len(os.Args) != 2 || commands[os.Args[1]] == nil {
+		log.Fatal("the argument must be encrypt or decrypt")
+	}
 	kms := connect()
-	lines := bufio.NewScanner(os.Stdin)
-	for lines.Scan() {
-		encrypt := strongroom.Encrypt{Plaintext: base64.StdEncoding.EncodeToString(lines.Bytes())}
-		encrypted := must(call(kms, func(ctx context.Context) (*strongroom.Ciphertext, *http.Response, error) {
-			return kms.KeysAPI.Encrypt(ctx, "orders").Encrypt(encrypt).Execute()
-		}))
-		decrypt := strongroom.Decrypt{Ciphertext: encrypted.Ciphertext}
-		decrypted := must(call(kms, func(ctx context.Context) (*strongroom.Plaintext, *http.Response, error) {
-			return kms.KeysAPI.Decrypt(ctx, "orders").Decrypt(decrypt).Execute()
-		}))
-		fmt.Printf("%s %s\n", encrypted.Ciphertext, must(base64.StdEncoding.DecodeString(decrypted.Plaintext)))
-	}
-	if err := lines.Err(); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func connect() *cluster {
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(os.Getenv("STRONGROOM_CACERT"))))
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
-	config := &strongroom.Configuration{HTTPClient: &http.Client{Transport: transport, Timeout: 5 * time.Second}}
-	for address := range strings.SplitSeq(os.Getenv("STRONGROOM_ADDR"), ",") {
-		url := "https://" + strings.TrimPrefix(address, "https://")
-		config.Servers = append(config.Servers, strongroom.ServerConfiguration{URL: url})
-	}
-	return &cluster{APIClient: strongroom.NewAPIClient(config)}
-}
-
-// call tries one node after another for 30 seconds. The request must be safe to repeat.
-func call[T any](kms *cluster, request func(context.Context) (*T, *http.Response, error)) (*T, error) {
-	deadline := time.Now().Add(30 * time.Second)
-	for delay := 50 * time.Millisecond; ; delay = min(2*delay, time.Second) {
-		ctx := context.WithValue(context.Background(), strongroom.ContextServerIndex, kms.node)
-		var result *T
-		response, err := kms.renewSession(ctx)
-		hasSession := err == nil
-		if hasSession {
-			result, response, err = request(context.WithValue(ctx, strongroom.ContextAccessToken, kms.token))
+	for input := json.NewDecoder(os.Stdin); input.More(); {
+		var rows []row
+		if err := input.Decode(&rows); err != nil {
+			log.Fatal(err)
 		}
-		switch {
-		case err == nil || time.Now().After(deadline):
-			return result, err
-		// An error with the status 200 means that the connection broke within the body.
-		case response == nil || slices.Contains([]int{200, 502, 503, 504}, response.StatusCode):
-			kms.node = (kms.node + 1) % len(kms.GetConfig().Servers)
-		case hasSession && response.Header.Get("WWW-Authenticate") != "":
-			kms.renewAt = time.Time{}
-		case response.StatusCode == http.StatusTooManyRequests:
-			seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
-			time.Sleep(min(time.Duration(seconds)*time.Second, time.Until(deadline)))
-		default:
-			return nil, err
-		}
-		time.Sleep(delay)
+		commands[os.Args[1]](kms, rows)
+		fmt.Printf("%s\n", must(json.Marshal(rows)))
 	}
 }
 
-// renewSession logs in, unless the session has more than half of its lifetime left.
-func (kms *cluster) renewSession(ctx context.Context) (*http.Response, error) {
-	if time.Now().Before(kms.renewAt) {
-		return nil, nil
+func encryptRows(kms *cluster, rows []row) {
+	for index, plain := range rows {
+		if plain.Plaintext == nil {
+			log.Fatal("each row must have a plaintext")
+		}
+		rows[index].Envelope = must(encrypt(kms, plain.item([]byte(*plain.Plaintext))))
+		rows[index].Plaintext = nil
 	}
-	secret := os.Getenv("MACHINE_SECRET")
-	login := strongroom.Login{Method: strongroom.LOGINMETHOD_MACHINE, Secret: &secret}
-	session, response, err := kms.AccessAPI.Login(ctx).Login(login).Execute()
-	if err == nil {
-		kms.token = session.Token
-		kms.renewAt = time.Now().Add(time.Until(session.ExpiresAt) / 2)
+}
+
+func decryptRows(kms *cluster, rows []row) {
+	var page []item
+	for _, sealed := range rows {
+		page = append(page, sealed.item(sealed.Envelope))
 	}
-	return response, err
+	for index, outcome := range must(decryptPage(kms, page)) {
+		result := row{Key: rows[index].Key, AAD: rows[index].AAD, LocalAAD: rows[index].LocalAAD}
+		if outcome.err == nil {
+			result.Plaintext = new(string(outcome.plaintext))
+		} else {
+			result.Error = outcome.err.Error()
+		}
+		rows[index] = result
+	}
 }
 
 func must[T any](value T, err error) T {

@@ -1,107 +1,57 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.io.FileInputStream;
-import java.net.http.HttpClient;
-import java.security.KeyStore;
-import java.security.cert.CertificateFactory;
-import java.time.Duration;
-import java.time.Instant;
-import java.util.ArrayList;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.PrintStream;
 import java.util.Base64;
-import java.util.Collections;
 import java.util.List;
 import java.util.Scanner;
-import javax.net.ssl.SSLContext;
-import javax.net.ssl.TrustManagerFactory;
-import strongroom.ApiClient;
-import strongroom.ApiException;
-import strongroom.api.AccessApi;
-import strongroom.api.KeysApi;
-import strongroom.model.Decrypt;
-import strongroom.model.Encrypt;
-import strongroom.model.Login;
-import strongroom.model.LoginMethod;
 
-/** Encrypts and decrypts each line of the input, with login renewal and failover. Give each thread its own instance. */
+/** Encrypts or decrypts the lines of its input, each of which is a JSON array of rows. */
 public final class Main {
-    private interface Request<T> {
-        T send(KeysApi keys) throws ApiException;
-    }
-
-    private record Node(AccessApi access, KeysApi keys) {}
-
-    private final List<Node> nodes = new ArrayList<>();
-    private String token = "";
-    private Instant renewAt = Instant.MIN;
-
     public static void main(String[] arguments) throws Exception {
-        var kms = new Main();
-        for (var lines = new Scanner(System.in, UTF_8); lines.hasNextLine(); ) {
-            var encrypt = new Encrypt().plaintext(lines.nextLine().getBytes(UTF_8));
-            byte[] ciphertext = kms.call(keys -> keys.encrypt("orders", encrypt)).getCiphertext();
-            var decrypt = new Decrypt().ciphertext(ciphertext);
-            byte[] plaintext = kms.call(keys -> keys.decrypt("orders", decrypt)).getPlaintext();
-            System.out.println(Base64.getEncoder().encodeToString(ciphertext) + " " + new String(plaintext, UTF_8));
+        if (arguments.length != 1 || !List.of("encrypt", "decrypt").contains(arguments[0])) {
+            throw new IllegalArgumentException("the argument must be encrypt or decrypt");
+        }
+        var envelopes = new Envelopes(new Cluster());
+        var json = new ObjectMapper();
+        var output = new PrintStream(System.out, true, UTF_8);
+        for (var lines = new Scanner(System.in, UTF_8).useDelimiter("\n"); lines.hasNext(); ) {
+            var rows = List.of(json.readValue(lines.next(), ObjectNode[].class));
+            if (arguments[0].equals("encrypt")) {
+                encryptRows(envelopes, rows);
+            } else {
+                decryptRows(envelopes, rows);
+            }
+            output.println(json.writeValueAsString(rows));
         }
     }
 
-    private Main() throws Exception {
-        var roots = KeyStore.getInstance(KeyStore.getDefaultType());
-        roots.load(null, null);
-        try (var file = new FileInputStream(System.getenv("STRONGROOM_CACERT"))) {
-            for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(file)) {
-                roots.setCertificateEntry("ca" + roots.size(), certificate);
+    private static void encryptRows(Envelopes envelopes, List<ObjectNode> rows) throws Exception {
+        for (var row : rows) {
+            row.put("envelope", envelopes.encrypt(item(row, bytes(row.required("plaintext")))));
+            row.remove("plaintext");
+        }
+    }
+
+    private static void decryptRows(Envelopes envelopes, List<ObjectNode> rows) throws Exception {
+        var page = rows.stream().map(row -> item(row, Base64.getDecoder().decode(row.path("envelope").asText())));
+        var outcomes = envelopes.decryptPage(page.toList()).iterator();
+        for (var row : rows) {
+            row.retain("key", "aad", "local_aad");
+            switch (outcomes.next()) {
+                case Envelopes.Decrypted(var plaintext) -> row.put("plaintext", new String(plaintext, UTF_8));
+                case Envelopes.Rejected(var reason) -> row.put("error", reason);
             }
         }
-        var trust = TrustManagerFactory.getInstance("PKIX");
-        trust.init(roots);
-        var tls = SSLContext.getInstance("TLS");
-        tls.init(null, trust.getTrustManagers(), null);
-        for (String address : System.getenv("STRONGROOM_ADDR").split(",")) {
-            var client = new ApiClient().setHttpClientBuilder(HttpClient.newBuilder().sslContext(tls));
-            client.setReadTimeout(Duration.ofSeconds(5)).updateBaseUri("https://" + address.replace("https://", ""));
-            var access = new AccessApi(client);
-            client.setRequestInterceptor(request -> request.header("Authorization", "Bearer " + token));
-            nodes.add(new Node(access, new KeysApi(client)));
-        }
     }
 
-    /** Tries one node after another for 30 seconds. The request must be safe to repeat. */
-    private <T> T call(Request<T> request) throws ApiException, InterruptedException {
-        var deadline = Instant.now().plusSeconds(30);
-        for (long delayMs = 50; ; delayMs = Math.min(2 * delayMs, 1000)) {
-            boolean hasSession = false;
-            try {
-                renewSession();
-                hasSession = true;
-                return request.send(nodes.get(0).keys());
-            } catch (ApiException error) {
-                long leftMs = Duration.between(Instant.now(), deadline).toMillis();
-                var headers = error.getResponseHeaders();
-                if (leftMs <= 0) {
-                    throw error;
-                } else if (List.of(0, 502, 503, 504).contains(error.getCode())) { // 0: no response
-                    Collections.rotate(nodes, -1);
-                } else if (hasSession && headers != null && headers.firstValue("WWW-Authenticate").isPresent()) {
-                    renewAt = Instant.MIN;
-                } else if (error.getCode() == 429) {
-                    Thread.sleep(Math.min(1000 * headers.firstValueAsLong("Retry-After").orElse(0), leftMs));
-                } else {
-                    throw error;
-                }
-            }
-            Thread.sleep(delayMs);
-        }
+    private static Envelopes.Item item(JsonNode row, byte[] data) {
+        return new Envelopes.Item(row.path("key").asText(), bytes(row.path("aad")), bytes(row.path("local_aad")), data);
     }
 
-    /** Logs in, unless the session has more than half of its lifetime left. */
-    private void renewSession() throws ApiException {
-        var now = Instant.now();
-        if (now.isAfter(renewAt)) {
-            var login = new Login().method(LoginMethod.MACHINE).secret(System.getenv("MACHINE_SECRET"));
-            var session = nodes.get(0).access().login(login);
-            token = session.getToken();
-            renewAt = now.plus(Duration.between(now, session.getExpiresAt()).dividedBy(2));
-        }
+    private static byte[] bytes(JsonNode text) {
+        return text.asText().getBytes(UTF_8);
     }
 }

@@ -1,60 +1,34 @@
-// Encrypts and decrypts each line of the input, with login renewal and failover.
+// Encrypts or decrypts the lines of its input, each of which is a JSON array of rows.
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
-import createClient from "openapi-fetch";
-import type { components, paths } from "./generated/strongroom.js";
+import { decryptPage, encrypt, type Item } from "./envelope.js";
 
-type Result<T> = { data?: T; error?: components["schemas"]["Problem"]; response?: Response; cause?: unknown };
-type Target = { baseUrl: string; headers: Record<string, string> };
+type Row = { key: string; aad?: string; local_aad?: string; plaintext?: string; envelope?: string; error?: string };
 
-const addresses = (process.env.STRONGROOM_ADDR ?? "").split(",");
-const client = createClient<paths>({ fetch: (request) => fetch(request, { signal: AbortSignal.timeout(5000) }) });
-let node = 0;
-let session = { token: "", renewAt: 0 };
-
-/** Sends the request to one node. Logs in first, unless the session has more than half of its lifetime left. */
-async function attempt<T>(address: string, request: (target: Target) => Promise<Result<T>>): Promise<Result<T>> {
-  const baseUrl = `https://${address.replace("https://", "")}`;
-  if (Date.now() >= session.renewAt) {
-    const secret = process.env.MACHINE_SECRET;
-    const { data, ...failure } = await client.POST("/v1/auth/login", { baseUrl, body: { method: "machine", secret } });
-    if (!data) return failure;
-    session = { token: data.token, renewAt: (Date.now() + Date.parse(data.expires_at)) / 2 };
-  }
-  return request({ baseUrl, headers: { Authorization: `Bearer ${session.token}` } });
+function item(row: Row, data: Buffer): Item {
+  return { key: row.key, aad: Buffer.from(row.aad ?? ""), localAad: Buffer.from(row.local_aad ?? ""), data };
 }
 
-/** Tries one node after another for 30 seconds. The request must be safe to repeat. */
-async function call<T>(request: (target: Target) => Promise<Result<T>>): Promise<T> {
-  const deadline = Date.now() + 30_000;
-  for (let delayMs = 50; ; delayMs = Math.min(2 * delayMs, 1000)) {
-    const tried = node;
-    const { data, error, response, cause } = await attempt(addresses[tried], request).catch(
-      (cause: unknown): Result<T> => ({ cause }),
-    );
-    if (data) return data;
-    const failure = new Error(response ? `${response.status} ${JSON.stringify(error)}` : "no response", { cause });
-    if (Date.now() > deadline) {
-      throw failure;
-    } else if (!response || [502, 503, 504].includes(response.status)) {
-      node = (tried + 1) % addresses.length;
-    } else if (response.headers.has("WWW-Authenticate") && !response.url.endsWith("/auth/login")) {
-      session.renewAt = 0;
-    } else if (response.status === 429) {
-      await sleep(Math.min(1000 * Number(response.headers.get("Retry-After")), deadline - Date.now()));
-    } else {
-      throw failure;
-    }
-    await sleep(delayMs);
+async function encryptRows(rows: Row[]): Promise<Row[]> {
+  const encrypted = [];
+  for (const { plaintext, ...row } of rows) {
+    if (plaintext === undefined) throw new Error("each row must have a plaintext");
+    const envelope = await encrypt(item(row, Buffer.from(plaintext)));
+    encrypted.push({ ...row, envelope: envelope.toString("base64") });
   }
+  return encrypted;
 }
 
-const params = { path: { name: "orders" } };
+async function decryptRows(rows: Row[]): Promise<Row[]> {
+  const outcomes = await decryptPage(rows.map((row) => item(row, Buffer.from(row.envelope ?? "", "base64"))));
+  return outcomes.map((outcome, index) => {
+    const { key, aad, local_aad } = rows[index];
+    const result = outcome instanceof Error ? { error: outcome.message } : { plaintext: outcome.toString() };
+    return { key, aad, local_aad, ...result };
+  });
+}
+
+const command = new Map(Object.entries({ encrypt: encryptRows, decrypt: decryptRows })).get(process.argv[2]);
+if (!command) throw new Error("the argument must be encrypt or decrypt");
 for await (const line of createInterface({ input: process.stdin })) {
-  const body = { plaintext: Buffer.from(line).toString("base64") };
-  const { ciphertext } = await call((target) => client.POST("/v1/keys/{name}/encrypt", { ...target, params, body }));
-  const { plaintext } = await call((target) =>
-    client.POST("/v1/keys/{name}/decrypt", { ...target, params, body: { ciphertext } }),
-  );
-  console.log(ciphertext, Buffer.from(plaintext, "base64").toString());
+  console.log(JSON.stringify(await command(JSON.parse(line))));
 }
