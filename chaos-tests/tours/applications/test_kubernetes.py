@@ -15,7 +15,7 @@ import pytest
 from support import CA, ROOT, URL, run, show
 
 PROGRAMS = Path(os.environ["KUBERNETES_API_SERVER_FOLDER"])
-API_PORT, ETCD_PORT = os.environ["FREE_PORTS"].split(",")
+API_PORT, ETCD_PORT = os.environ["FREE_PORTS"].split(",")[:2]
 CLAIMS = {"sub": "deploy", "aud": "kubernetes", "groups": ["ci"]}
 
 

@@ -47,7 +47,8 @@ pub(crate) fn pytest_on(cluster: &DevCluster, interpreter: &str, protocol: &str,
     let mut tests = Command::new("sh");
     tests.args(["-c", script]).arg(cluster.ca.parent().unwrap()).arg(python).arg(file);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(protocol));
-    let ports = [(); 2].map(|()| reserve_address().port().to_string());
+    // SeaweedFS needs this many.
+    let ports = [(); 8].map(|()| reserve_address().port().to_string());
     let output =
         tests.env("STRONGROOM_BIN", binary()).env("FREE_PORTS", ports.join(",")).output().unwrap();
     let printed = output_text(&output);
