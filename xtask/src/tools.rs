@@ -16,6 +16,8 @@ pub(crate) const HELM_PACKAGE: &str = "kubernetes-helm=4.2.0";
 const JAEGER_VERSION: &str = "1.75.0";
 const MDBOOK_VERSION: &str = "0.5.2";
 const OPENTOFU_VERSION: &str = "1.11";
+/// The project's Python interpreter.
+const PYTHON: &str = "python3";
 const VAULT_VERSION: &str = "1.21";
 /// Must match the version in `xtask/kryoptic/Cargo.toml`.
 const KRYOPTIC_VERSION: &str = "1.5.4";
@@ -117,7 +119,7 @@ pub(crate) fn kryoptic() -> Outcome<PathBuf> {
     println!("Building Kryoptic {KRYOPTIC_VERSION} into {}", home.display());
     fs::create_dir_all(&home)?;
     let venv = home.join("venv");
-    let python = make_venv(&venv, &[LIBCLANG])?;
+    let python = make_venv(Path::new(PYTHON), &venv, &[LIBCLANG])?;
     let libclang = "import clang, os; print(os.path.join(list(clang.__path__)[0], 'native'))";
     let libclang = read(&mut program(python, &["-c", libclang]))?;
     // Locate the system C compiler's built-in headers for bindgen, because pip's libclang package
@@ -176,9 +178,30 @@ pub(crate) fn kmip_python() -> Outcome<(&'static str, PathBuf)> {
     Ok(("STRONGROOM_KMIP_PYTHON", venv_of("venv-kmip", &["chaos-tests/kmip/requirements.txt"])?))
 }
 
+/// Installs Tink with Python 3.14, because it has no build for 3.15. Returns the environment
+/// variable that names its interpreter.
+pub(crate) fn tink_python() -> Outcome<(&'static str, PathBuf)> {
+    let base = conda_packages("python-3.14", &["python=3.14"])?.join("python");
+    let python = venv_from(&base, "venv-tink", &["chaos-tests/databases/requirements-tink.txt"])?;
+    Ok(("STRONGROOM_TINK_PYTHON", python))
+}
+
+/// Installs pyarrow and the Python client's dependencies. Returns the environment variable that
+/// names their interpreter.
+pub(crate) fn parquet_python() -> Outcome<(&'static str, PathBuf)> {
+    let requirements =
+        ["clients/python/requirements.txt", "chaos-tests/databases/requirements-parquet.txt"];
+    Ok(("STRONGROOM_PARQUET_PYTHON", venv_of("venv-parquet", &requirements)?))
+}
+
 /// Returns the Python interpreter of a cached virtual environment with exactly these requirements
 /// files installed.
 pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
+    venv_from(Path::new(PYTHON), name, requirements)
+}
+
+/// Like [`venv_of`], with the interpreter `base`.
+fn venv_from(base: &Path, name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
     let home = cache()?.join(name);
     let wanted: Vec<String> = requirements
         .iter()
@@ -189,15 +212,15 @@ pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
     if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
         println!("Installing the packages of {} into {}", requirements.join(", "), home.display());
         let arguments: Vec<_> = requirements.iter().flat_map(|file| ["-r", file]).collect();
-        make_venv(&home, &arguments)?;
+        make_venv(base, &home, &arguments)?;
         fs::write(&installed, wanted)?;
     }
     Ok(home.join("bin/python"))
 }
 
 /// Creates a virtual environment with these packages and returns its Python interpreter.
-fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
-    let mut make = program("python3", &["-m", "venv", "--clear"]);
+fn make_venv(base: &Path, home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
+    let mut make = program(base, &["-m", "venv", "--clear"]);
     run(make.arg(home))
         .map_err(|Failure(why)| Failure(format!("{why}\nPython 3.15 with venv is needed")))?;
     let python = home.join("bin/python");
@@ -344,6 +367,11 @@ pub(crate) fn hybrid_age() -> Outcome<(&'static str, PathBuf)> {
 /// Installs the S3 server SeaweedFS. Returns the environment variable that names its program.
 pub(crate) fn seaweedfs() -> Outcome<(&'static str, PathBuf)> {
     Ok(("WEED_BIN", conda_packages("seaweedfs", &["seaweedfs=4.18"])?.join("weed")))
+}
+
+/// Installs restic. Returns the environment variable that names its program.
+pub(crate) fn restic() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("RESTIC_BIN", conda_packages("restic", &["restic=0.18"])?.join("restic")))
 }
 
 /// Installs conda-forge packages into the environment `name`, and returns its folder of programs.

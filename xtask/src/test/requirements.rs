@@ -77,6 +77,26 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         provide: |_| Ok(variables([tools::aws_cli()?])),
     },
     Requirement {
+        name: "tink",
+        lowest_tier: Tier::Slow,
+        provide: |_| Ok(variables([tools::tink_python()?])),
+    },
+    Requirement {
+        name: "parquet",
+        lowest_tier: Tier::Slow,
+        provide: |_| Ok(variables([tools::parquet_python()?])),
+    },
+    Requirement {
+        name: "restic",
+        lowest_tier: Tier::Slow,
+        provide: |_| Ok(variables([tools::restic()?])),
+    },
+    Requirement {
+        name: "cryptsetup",
+        lowest_tier: Tier::Slow,
+        provide: |_| packages(&[("cryptsetup-bin", "cryptsetup")]),
+    },
+    Requirement {
         name: "s3",
         lowest_tier: Tier::Full,
         provide: |_| {
