@@ -15,6 +15,7 @@ mod e2e {
     mod aws;
     mod certificates;
     mod console;
+    mod databases;
     mod deployment;
     mod faults;
     mod forwarding;
