@@ -1,31 +1,17 @@
-"""Envelope encryption and its cache of data keys."""
+"""Envelopes with a real cluster."""
 
-import base64
-import multiprocessing
 import os
-import time
 import uuid
 from datetime import timedelta
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
-import trustme
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from strongroom import CacheLimits, Client, problems
-
-from .conftest import Connect
-from .scripted import Script, Seen, running
+from strongroom import CacheLimits, EnvelopeItem, problems
+from strongroom._envelope_format import wrapped_key
 
 HOUR = timedelta(hours=1)
-
-
-def data_keys(seen: Seen) -> Script:
-    """Wraps with the identity function."""
-    key = seen.body.get("ciphertext") or base64.b64encode(os.urandom(32)).decode()
-    compromised = "accept_compromised" in seen.body
-    return 200, {"plaintext": key, "ciphertext": key, "key": "k", "version": 1, "compromised": compromised}, {}
 
 
 def test_envelopes_have_the_documented_format_and_survive_a_rotation(cluster: Any) -> None:
@@ -89,55 +75,88 @@ def test_only_a_cached_key_outlives_a_revocation(cluster: Any) -> None:
             envelope.decrypt(sealed)
 
 
-@pytest.mark.parametrize(
-    ("limits", "aads", "fetched"),
-    [({}, b"abab", b"ab"), ({"max_uses": 2}, b"aaaaa", b"aaa"), ({"max_entries": 2}, b"abcbca", b"abca")],
-)
-def test_the_cache_keeps_its_bounds(
-    authority: trustme.CA, ca: str, connect: Connect, *, limits: dict[str, int], aads: bytes, fetched: bytes
-) -> None:
-    with running(authority, data_keys) as node:
-        envelope = connect(node.address, cacert=ca).envelope("k", cache=CacheLimits(max_age=HOUR, **limits))
-        assert len({envelope.encrypt(b"same", aad=bytes([aad])) for aad in aads}) == len(aads)
-        assert b"".join(base64.b64decode(seen.body["aad"]) for seen in node.seen) == fetched
+def test_a_page_mixes_keys_and_each_item_fails_alone(cluster: Any) -> None:
+    first, second, disabled = (cluster.keys.create(uuid.uuid4().hex) for _ in range(3))
+    derived = cluster.keys.create(uuid.uuid4().hex, derivation="context").name
+    envelopes = cluster.envelopes(cache=CacheLimits(max_age=HOUR))
+    plain = [EnvelopeItem(key.name, b"text", b"aad", b"row") for key in (first, second, disabled)]
+    one, two, three, four, missing = envelopes.encrypt_many(
+        [*plain, EnvelopeItem(derived, b"text", context=b"tenant"), EnvelopeItem(uuid.uuid4().hex, b"")]
+    )
+    assert isinstance(missing, problems.NotFound)
+    cluster.keys.disable(disabled.name)
+    failure = problems.CryptographicFailure
+    cases = [
+        (EnvelopeItem(first.name, one, b"aad", b"row"), b"text"),
+        (EnvelopeItem(f"id:{second.id.upper()}", two, b"aad", b"row"), b"text"),
+        (EnvelopeItem(derived, four, context=b"tenant"), b"text"),
+        (EnvelopeItem(derived, four, context=b"other"), failure),
+        (EnvelopeItem(second.name, one, b"aad", b"row"), failure),
+        (EnvelopeItem(f"id:{first.id}", two, b"aad", b"row"), failure),
+        (EnvelopeItem(first.name, one, b"aad", b"other"), failure),
+        (EnvelopeItem(first.name, one[:40], b"aad", b"row"), failure),
+        (EnvelopeItem(derived, four, bytes(9000), context=b"tenant"), problems.InvalidArgument),
+        (EnvelopeItem(disabled.name, three, b"aad", b"row"), problems.WrongState),
+    ]
+    for _ in ("cold", "warm"):
+        results = envelopes.decrypt_many(item for item, _ in cases)
+        assert [it if isinstance(it, bytes) else type(it) for it in results] == [expected for _, expected in cases]
+    for other in (second.name, f"id:{second.id}"):
+        with pytest.raises(failure):
+            envelopes.decrypt(other, one, aad=b"aad", local_aad=b"row")
 
 
-@pytest.mark.parametrize("clock", ["time", "monotonic"])
-def test_either_clock_expires_a_key(
-    authority: trustme.CA, ca: str, connect: Connect, monkeypatch: pytest.MonkeyPatch, clock: str
-) -> None:
-    clocks = SimpleNamespace(time=time.time, monotonic=time.monotonic)
-    monkeypatch.setattr("strongroom._key_cache.time", clocks)
-    with running(authority, data_keys) as node:
-        envelope = connect(node.address, cacert=ca).envelope("k", cache=CacheLimits(max_age=HOUR))
-        for now, requests in [(0, 2), (3599, 2), (3600, 4)]:
-            setattr(clocks, clock, lambda now=now: now)
-            envelope.decrypt(envelope.encrypt(b""))
-            assert len(node.seen) == requests
+def test_a_refused_item_evicts_its_key(cluster: Any) -> None:
+    key = cluster.keys.create(uuid.uuid4().hex)
+    envelopes = cluster.envelopes(cache=CacheLimits(max_age=HOUR))
+    stored = envelopes.encrypt(f"id:{key.id}", b"")
+    cluster.keys.disable(key.name)
+    envelopes.encrypt(f"id:{key.id}", b"")
+    assert isinstance(envelopes.decrypt_many([EnvelopeItem(key.name, stored)])[0], problems.WrongState)
+    with pytest.raises(problems.WrongState):
+        envelopes.encrypt(f"id:{key.id}", b"")
 
 
-def test_a_compromised_key_is_not_cached(authority: trustme.CA, ca: str, connect: Connect) -> None:
-    with running(authority, data_keys) as node:
-        envelope = connect(node.address, cacert=ca).envelope("k", cache=CacheLimits(max_age=HOUR))
-        sealed = envelope.encrypt(b"")
-        envelope.decrypt(sealed, accept_compromised=True)
-        envelope.decrypt(sealed)
-        assert len(node.seen) == 3
+def test_a_page_that_is_wholly_forbidden_has_its_problems_in_place(cluster: Any) -> None:
+    key = cluster.keys.create(uuid.uuid4().hex).name
+    page = [EnvelopeItem(key, cluster.envelopes().encrypt(key, b""))] * 2
+    envelopes = cluster.with_token(cluster.tokens.create(uuid.uuid4().hex, roles=["officer"]).token).envelopes()
+    for results in (envelopes.encrypt_many(page), envelopes.decrypt_many(page), envelopes.rewrap_many(page)):
+        assert [isinstance(it, problems.Forbidden | problems.CryptographicFailure) for it in results] == [True, True]
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_a_forked_child_fetches_its_own_key(authority: trustme.CA, ca: str) -> None:
-    with running(authority, data_keys) as node, Client(node.address, cacert=ca) as client:
-        envelope = client.envelope("k", cache=CacheLimits(max_age=HOUR))
-        envelope.encrypt(b"")
-        child = multiprocessing.get_context("fork").Process(target=envelope.encrypt, args=[b""])
-        child.start()
-        child.join()
-        envelope.encrypt(b"")
-        assert (child.exitcode, [seen.connection for seen in node.seen]) == (0, [0, 1])
+def test_a_name_that_was_taken_again_does_not_open_the_old_envelopes(cluster: Any) -> None:
+    old = cluster.keys.create(uuid.uuid4().hex)
+    stored = cluster.envelopes().encrypt(old.name, b"text")
+    cluster.keys.schedule_destruction(old.name)
+    cluster.keys.release_name(old.name)
+    cluster.keys.create(old.name)
+    cluster.keys.cancel_destruction(f"id:{old.id}")
+    cluster.keys.enable(f"id:{old.id}")
+    by_name, by_id = cluster.envelopes().decrypt_many(EnvelopeItem(key, stored) for key in (old.name, f"id:{old.id}"))
+    assert (type(by_name), by_id) == (problems.CryptographicFailure, b"text")
 
 
-@pytest.mark.parametrize("wrong", [{"max_age": 5}, {"max_age": -HOUR}, {"max_uses": 2**32}, {"max_entries": 0}])
-def test_unusable_limits_are_rejected(wrong: dict[str, Any]) -> None:
-    with pytest.raises((TypeError, ValueError), match=f"{next(iter(wrong))} must be"):
-        CacheLimits(**{"max_age": HOUR, **wrong})
+def test_rewrapping_keeps_shared_keys_shared(cluster: Any) -> None:
+    key, other = (cluster.keys.create(uuid.uuid4().hex).name for _ in range(2))
+    rows = cluster.envelopes().encrypt_many([EnvelopeItem(key, b"text", b"aad")] * 4)
+    seen = {wrapped_key(rows[0])}
+    for _ in range(2):
+        cluster.keys.rotate(key)
+        new = [cluster.envelope(key).rewrap(row, aad=b"aad") for row in rows[:2]]
+        new += cluster.envelopes().rewrap_many(EnvelopeItem(key, row, b"aad") for row in rows[2:])
+        [wrapped] = set(map(wrapped_key, new))
+        assert wrapped not in seen
+        seen.add(wrapped)
+        assert cluster.envelopes().rewrap_many(EnvelopeItem(key, row, b"aad") for row in new) == new
+    targets = [(None, b"new"), (other, b"aad"), (other, b"new")]
+    moved = cluster.envelopes().rewrap_many(
+        EnvelopeItem(key, new[0], b"aad", to_key=to_key, to_aad=to_aad) for to_key, to_aad in targets
+    )
+    page = [EnvelopeItem(to_key or key, row, aad) for (to_key, aad), row in zip(targets, moved, strict=True)]
+    assert cluster.envelopes().decrypt_many(page) == [b"text"] * 3
+    cluster.keys.disable_version(key, 1)
+    with pytest.raises(problems.WrongState):
+        cluster.envelopes().rewrap(key, rows[0], aad=b"aad")
+    results = cluster.envelopes().rewrap_many(EnvelopeItem(key, row, b"aad") for row in (rows[0], b"", new[0]))
+    assert list(map(type, results)) == [problems.WrongState, problems.CryptographicFailure, bytes]

@@ -10,24 +10,39 @@
 `AsyncClient` has the same methods for `async` programs. Errors are in `strongroom.problems`.
 """
 
-from . import models, problems
-from ._async.client import AsyncClient
-from ._async.envelope import AsyncEnvelope
-from ._key_cache import CacheLimits
-from ._sync.client import Client
-from ._sync.envelope import Envelope
-from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign, Verify, VerifyMac
-from .problems import Problem, StrongroomError
-from .sealing import Sealed
+# pytest imports this package for its plugin in every run, so the import must cost nothing.
+lazy from . import models, problems
+lazy from ._async.client import AsyncClient
+lazy from ._async.envelope import AsyncEnvelope
+lazy from ._async.envelope_reader import AsyncEnvelopeReader
+lazy from ._async.envelope_writer import AsyncEnvelopeWriter
+lazy from ._async.envelopes import AsyncEnvelopes
+lazy from ._envelope_item import EnvelopeItem
+lazy from ._key_cache import CacheLimits
+lazy from ._sync.client import Client
+lazy from ._sync.envelope import Envelope
+lazy from ._sync.envelope_reader import EnvelopeReader
+lazy from ._sync.envelope_writer import EnvelopeWriter
+lazy from ._sync.envelopes import Envelopes
+lazy from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign, Verify, VerifyMac
+lazy from .problems import Problem, StrongroomError
+lazy from .sealing import Sealed
 
 __all__ = [
     "AsyncClient",
     "AsyncEnvelope",
+    "AsyncEnvelopeReader",
+    "AsyncEnvelopeWriter",
+    "AsyncEnvelopes",
     "CacheLimits",
     "Client",
     "Decrypt",
     "Encrypt",
     "Envelope",
+    "EnvelopeItem",
+    "EnvelopeReader",
+    "EnvelopeWriter",
+    "Envelopes",
     "MakeMac",
     "Problem",
     "Reencrypt",

@@ -1,19 +1,39 @@
-"""A bounded cache of plaintext data keys."""
+"""A bounded cache of plaintext data keys, and of the requests that are fetching them. It does no I/O.
 
+A key gets its entry before it is requested, and callers reserve their uses then. Concurrent misses therefore share a
+request, and start another as soon as they have reserved `max_uses`.
+"""
+
+import itertools
+import math
+import mmap
+import os
+import sys
 import threading
 import time
+import weakref
 from collections import OrderedDict
+from collections.abc import Hashable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from typing import NamedTuple
+
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from ._envelope_format import key_id_of, prefix_of
+from ._tasks import AsyncSignal, Signal
+from .problems import Frozen, Problem, StrongroomError
 
 USES_MAX = 1_000_000
 """Far below the 2^32 messages that NIST SP 800-38D allows for one AES-GCM key with random nonces."""
+MADV_WIPEONFORK = 18
 
-CacheKey = tuple[bytes, bytes, bytes | None]
-"""The `aad`, the `context`, and for decryption the wrapped key.
+order = itertools.count()
+"""Numbers calls and fetches in the order in which they begin."""
 
-A key cached for encryption never decrypts: that is another right.
-"""
+type Tag = tuple[Hashable, ...]
+"""Something whose refusal evicts a cached key: its key's name or id, its namespace, or its credential."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,7 +44,7 @@ class CacheLimits:
     """How long a data key is used after it was requested."""
     max_uses: int = 10_000
     """How many messages a data key encrypts or decrypts before the cluster is asked again."""
-    max_entries: int = 1_000
+    max_entries: int = 10_000
     """How many data keys are kept. The oldest is evicted first."""
 
     def __post_init__(self) -> None:
@@ -38,53 +58,299 @@ class CacheLimits:
             raise ValueError(f"max_entries must be at least 1, not {self.max_entries}")
 
 
-def clocks() -> tuple[float, float]:
-    """Both are needed: the monotonic clock stops while the machine is suspended, and the other can be set back."""
-    return time.monotonic(), time.time()
+class Scope(NamedTuple):
+    """Where and as whom a key is requested."""
+
+    cluster: Hashable
+    namespace: str
+    credential: Hashable
+    credential_files: tuple[Hashable, ...] = ()
+    """The current content of the credential's files."""
+
+    def __repr__(self) -> str:
+        return f"Scope({self.namespace!r})"
+
+    def credential_tag(self) -> Tag:
+        """The tag of all keys that this credential requested."""
+        return (self.cluster, None, self.credential)
+
+    def namespace_tag(self) -> Tag:
+        """The tag of all keys in this namespace."""
+        return (self.cluster, self.namespace)
+
+    def key_tags(self, *keys: str | None) -> set[Tag]:
+        """The tags of these names or ids."""
+        return {(self.cluster, self.namespace, normalized(key)) for key in keys if isinstance(key, str)}
 
 
-@dataclass(slots=True)
-class CachedKey:
-    """A data key in both forms."""
+class Lookup(NamedTuple):
+    """All that two calls must have in common to share a data key. A plain tuple of the same values is equal."""
 
-    plaintext: bytes = field(repr=False)
+    scope: Scope
+    key: str
+    aad: bytes
+    context: bytes | None
+    wrapped: bytes | None
+    """`None` for encryption. A key cached for encryption never decrypts, because that is another permission."""
+    accept_compromised: bool
+
+
+type LookupTuple = tuple[Scope, str, bytes, bytes | None, bytes | None, bool]
+
+
+class KeyResponse(NamedTuple):
+    """A data key from the cluster."""
+
+    plaintext: bytes
     wrapped: bytes
-    requested_at: tuple[float, float]
-    uses: int = 1
+    key_name: str
 
-    def is_older_than(self, age: timedelta) -> bool:
+    def __repr__(self) -> str:
+        return f"KeyResponse({self.key_name!r})"
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class Fetch:
+    """One request for data keys."""
+
+    done: Signal | AsyncSignal
+    until: float
+    """The deadline of the call that sends it."""
+    number: int = field(default_factory=lambda: next(order))
+    keys: list[CachedKey] = field(default_factory=list)
+    refused: set[Tag] = field(default_factory=set)
+    """What was evicted while the request was in flight."""
+    error: StrongroomError | None = None
+
+
+class CachedKey:
+    """A data key. It has a `cipher` and a `plaintext` once its fetch has succeeded."""
+
+    cipher: AESGCM
+    plaintext: bytes
+    prefix: bytes
+    """The start of the key's envelopes."""
+
+    def __init__(self, lookup: Lookup, fetch: Fetch, max_age: float) -> None:
+        self.lookup, self.fetch = lookup, fetch
+        scope = lookup.scope
+        self.tags = scope.key_tags(lookup.key, key_id_of(lookup.wrapped or b""))
+        self.tags |= {scope.credential_tag(), scope.namespace_tag()}
+        self.uses = itertools.count()
+        # Both are needed: the monotonic clock stops while the machine is suspended, and the other can be set back.
+        self.expires_at = self.renew_at = time.monotonic() + max_age
+        self.expires_at_wall = time.time() + max_age
+        self.has_arrived = False
+        self.arrived_expired = False
+        self.problem: Problem | None = None
+
+    def is_expired(self) -> bool:
         """Whether either clock says so."""
-        return any(now - then >= age.total_seconds() for now, then in zip(clocks(), self.requested_at, strict=True))
+        return time.monotonic() >= self.expires_at or time.time() >= self.expires_at_wall
+
+    def expire(self) -> None:
+        """Also stops the calls that have reserved a use."""
+        self.expires_at = self.renew_at = -math.inf
+
+    def may_serve(self, call_number: int) -> bool:
+        """Whether a call that has reserved a use may make it now.
+
+        A key that has expired on arrival is never cached. It serves only the calls that began before it was requested,
+        as it would without a cache. Otherwise a slow cluster would be asked again and again.
+        """
+        return self.has_arrived and (call_number < self.fetch.number if self.arrived_expired else not self.is_expired())
 
 
 class KeyCache:
-    """Thread-safe. Without limits it keeps nothing."""
+    """Thread-safe. Without limits it keeps and shares nothing."""
 
     def __init__(self, limits: CacheLimits | None) -> None:
-        self._limits = limits
-        self._lock = threading.Lock()
-        self._entries: OrderedDict[CacheKey, CachedKey] = OrderedDict()
+        self._max_age = limits.max_age.total_seconds() if limits else math.inf
+        self.max_uses = int(limits.max_uses) if limits else USES_MAX
+        self._max_entries = limits.max_entries if limits else 0
+        self._reset()
+        _caches.add(self)
 
-    def use(self, name: CacheKey) -> CachedKey | None:
-        """The key, if it may be used once more. Counts that use."""
-        if (limits := self._limits) is None:
+    def use(self, lookup: LookupTuple, due: set[CachedKey] | None = None) -> CachedKey | None:
+        """The key, if it may be used once more. Counts that use, and takes no lock.
+
+        A key that needs renewal is added to `due`. Without `due`, it is not returned.
+        """
+        key = self._ready.get(lookup)
+        if key is None or not _not_forked[0] or time.time() >= key.expires_at_wall:
             return None
-        with self._lock:
-            while self._entries and next(iter(self._entries.values())).is_older_than(limits.max_age):
-                self._entries.popitem(last=False)
-            key = self._entries.get(name)
-            if key is None or key.uses >= limits.max_uses or key.is_older_than(limits.max_age):
-                self._entries.pop(name, None)
+        if time.monotonic() >= key.renew_at:
+            if due is None or key.is_expired():
                 return None
-            key.uses += 1
-            return key
+            due.add(key)
+        return key if next(key.uses) < self.max_uses else None
 
-    def add(self, name: CacheKey, key: CachedKey) -> None:
-        """Keep a key that the cluster has just returned."""
-        if self._limits is None:
-            return
-        with self._lock:
-            self._entries[name] = key
-            self._entries.move_to_end(name)
-            if len(self._entries) > self._limits.max_entries:
-                self._entries.popitem(last=False)
+    def reserve(self, wanted: Mapping[LookupTuple, list[int]], fetch: Fetch) -> list[tuple[CachedKey, list[int]]]:
+        """Reserve a use for each item. The caller must request the keys that this adds to `fetch`, and `finish` it."""
+        reserved: dict[CachedKey, list[int]] = {}
+        with self._locked():
+            self._trim()
+            for lookup, items in wanted.items():
+                candidates = [key for key in (self._joinable(lookup, fetch), self._ready.get(lookup)) if key]
+                candidates = [key for key in candidates if not key.is_expired()]
+                for item in items:
+                    while not candidates or next(candidates[-1].uses) >= self.max_uses:
+                        candidates = candidates[:-1] or [self._begin(lookup, fetch)]
+                    reserved.setdefault(candidates[-1], []).append(item)
+        return list(reserved.items())
+
+    def renew(self, keys: Iterable[CachedKey], fetch: Fetch) -> None:
+        """Add successors of these keys to `fetch`, unless they were evicted, replaced or requested meanwhile."""
+        with self._locked():
+            for key in keys:
+                if self._ready.get(key.lookup) is key and not self._joinable(key.lookup, fetch):
+                    self._begin(key.lookup, fetch)
+
+    def finish(self, fetch: Fetch, results: list[KeyResponse | Problem]) -> None:
+        """Store the results, and wake the waiting calls. A request that failed or was cancelled has no results."""
+        try:
+            with self._lock:
+                self._fetches.discard(fetch)
+                for key, result in zip(fetch.keys, results, strict=False):
+                    if isinstance(result, KeyResponse):
+                        self._accept(key, result)
+                    else:
+                        key.problem = result
+                for key in fetch.keys:
+                    if self._pending.get(key.lookup) is key:
+                        del self._pending[key.lookup]
+                        if key.has_arrived and not key.arrived_expired:
+                            self._store(key)
+                self._trim()
+        finally:
+            # Without this reference cycle, a key is freed as soon as it is evicted.
+            fetch.keys = []
+            fetch.done.set()
+
+    def evict(self, tags: set[Tag]) -> None:
+        """Drop the keys that have one of these tags, including those that are in flight."""
+        with self._locked():
+            for fetch in self._fetches:
+                fetch.refused |= tags
+            for key in {key for tag in tags for key in self._by_tag.get(tag, ())}:
+                key.expire()
+                self._remove(key)
+
+    def clear(self) -> None:
+        """Drop all keys, including those that are in flight."""
+        with self._locked():
+            for key in self._ready.values():
+                key.expire()
+            for table in (self._ready, self._by_tag, self._pending):
+                table.clear()
+
+    def _reset(self) -> None:
+        self._lock = threading.Lock()
+        self._ready: OrderedDict[LookupTuple, CachedKey] = OrderedDict()
+        self._by_tag: dict[Tag, set[CachedKey]] = {}
+        self._pending: dict[LookupTuple, CachedKey] = {}
+        self._fetches: set[Fetch] = set()
+
+    def _locked(self) -> threading.Lock:
+        if not _not_forked[0]:
+            _reset_after_fork()
+        return self._lock
+
+    def _joinable(self, lookup: LookupTuple, fetch: Fetch) -> CachedKey | None:
+        key = self._pending.get(lookup)
+        if key is None or key.fetch.done.loop != fetch.done.loop or not key.tags.isdisjoint(key.fetch.refused):
+            return None
+        return key
+
+    def _begin(self, lookup: LookupTuple, fetch: Fetch) -> CachedKey:
+        key = CachedKey(Lookup._make(lookup), fetch, self._max_age)
+        fetch.keys.append(key)
+        if self._max_entries:
+            self._pending[lookup] = key
+            self._fetches.add(fetch)
+        return key
+
+    def _accept(self, key: CachedKey, response: KeyResponse) -> None:
+        key.plaintext, key.cipher = response.plaintext, AESGCM(response.plaintext)
+        if key.lookup.wrapped is None:
+            key.prefix = prefix_of(response.wrapped)
+        key.tags |= key.lookup.scope.key_tags(response.key_name, key_id_of(response.wrapped))
+        key.arrived_expired = key.is_expired() or not key.tags.isdisjoint(key.fetch.refused)
+        # A slower cluster needs an earlier renewal.
+        latency = time.monotonic() - (key.expires_at - self._max_age)
+        key.renew_at = key.expires_at - min(max(self._max_age / 4, 2 * latency), self._max_age / 2)
+        key.has_arrived = True
+
+    def _store(self, key: CachedKey) -> None:
+        if old := self._ready.get(key.lookup):
+            self._unindex(old)
+        self._ready[key.lookup] = key
+        self._ready.move_to_end(key.lookup)
+        for tag in key.tags:
+            self._by_tag.setdefault(tag, set()).add(key)
+
+    def _trim(self) -> None:
+        while self._ready:
+            oldest = next(iter(self._ready.values()))
+            if len(self._ready) <= self._max_entries and not oldest.is_expired():
+                return
+            self._remove(oldest)
+
+    def _remove(self, key: CachedKey) -> None:
+        del self._ready[key.lookup]
+        self._unindex(key)
+
+    def _unindex(self, key: CachedKey) -> None:
+        for tag in key.tags:
+            self._by_tag[tag].remove(key)
+            if not self._by_tag[tag]:
+                del self._by_tag[tag]
+
+
+def normalized(key: str) -> str:
+    """The digits of an id may have either case."""
+    return key.lower() if key.startswith("id:") else key
+
+
+def is_refusal(error: object) -> bool:
+    """Whether the cluster has rejected a request, as opposed to being overloaded or unavailable."""
+    return isinstance(error, Problem) and 400 <= error.status < 500 and error.status != 429  # noqa: PLR2004
+
+
+def refused_tags(scope: Scope, problem: Problem, key: str | None, item: object) -> set[Tag]:
+    """What a refusal of an operation may be about: the key that was named, the ciphertext's key, or the target."""
+    if isinstance(problem, Frozen):
+        return {scope.namespace_tag()}
+    return scope.key_tags(key, key_id_of(getattr(item, "ciphertext", b"")), getattr(item, "to_key", None))
+
+
+def evict_everywhere(tags: set[Tag]) -> None:
+    """Evict from all caches. Tags name their client, so the keys of other clients stay."""
+    for cache in _caches:
+        cache.evict(tags)
+
+
+def _fork_marker() -> mmap.mmap | bytearray:
+    """A byte that Linux clears in a child, because servers that fork from C may not run Python's fork hooks.
+
+    Reading it costs much less than `os.getpid()`.
+    """
+    if sys.platform == "linux":
+        with suppress(OSError):
+            page = mmap.mmap(-1, mmap.PAGESIZE, flags=mmap.MAP_PRIVATE)
+            page.madvise(MADV_WIPEONFORK)
+            return page
+    return bytearray(1)
+
+
+def _reset_after_fork() -> None:
+    for cache in _caches:
+        cache._reset()
+    _not_forked[0] = 1
+
+
+_caches: weakref.WeakSet[KeyCache] = weakref.WeakSet()
+_not_forked = _fork_marker()
+_not_forked[0] = 1
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_reset_after_fork)

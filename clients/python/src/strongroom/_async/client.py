@@ -11,6 +11,8 @@ from .agreement import AsyncAgreement
 from .api import AsyncApi
 from .encryption import AsyncEncryption
 from .envelope import AsyncEnvelope
+from .envelope_refusals import AsyncRefusals
+from .envelopes import AsyncEnvelopes
 from .keys import AsyncKeys
 from .sessions import AsyncSessions
 from .signing import AsyncSigning
@@ -18,7 +20,7 @@ from .tokens import AsyncTokens
 from .wrapping import AsyncWrapping
 
 
-class AsyncClient(AsyncEncryption, AsyncSigning, AsyncAgreement, AsyncWrapping, AsyncSessions):
+class AsyncClient(AsyncRefusals, AsyncEncryption, AsyncSigning, AsyncAgreement, AsyncWrapping, AsyncSessions):
     """A client of one cluster, for `async` programs.
 
     It stays with the node that answered last, tries the next one when that node fails, and repeats what may be
@@ -40,12 +42,16 @@ class AsyncClient(AsyncEncryption, AsyncSigning, AsyncAgreement, AsyncWrapping, 
         """Every route of the API, under its `operationId`, with JSON in and out."""
         return AsyncApi(self)
 
-    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> AsyncEnvelope:
-        """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.
+    def envelopes(self, *, cache: CacheLimits | None = None) -> AsyncEnvelopes:
+        """Encrypt values and files locally, under data keys that any keys wrap. Needs the package `cryptography`.
 
-        With `cache`, data keys are reused. **A cached key outlives a revocation** by up to `cache.max_age`, and its
-        uses are not in the audit log.
+        With `cache`, data keys are reused, so keep the returned object. **A cached key outlives a revocation** by up
+        to `cache.max_age`, and its uses are not in the audit log.
         """
+        return AsyncEnvelopes(self, cache)
+
+    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> AsyncEnvelope:
+        """The same as `envelopes`, for one key."""
         return AsyncEnvelope(self, key, cache)
 
     async def cluster(self, *, stale: bool = False) -> Cluster:

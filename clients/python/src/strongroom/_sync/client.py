@@ -12,6 +12,8 @@ from .agreement import Agreement
 from .api import Api
 from .encryption import Encryption
 from .envelope import Envelope
+from .envelope_refusals import Refusals
+from .envelopes import Envelopes
 from .keys import Keys
 from .sessions import Sessions
 from .signing import Signing
@@ -19,7 +21,7 @@ from .tokens import Tokens
 from .wrapping import Wrapping
 
 
-class Client(Encryption, Signing, Agreement, Wrapping, Sessions):
+class Client(Refusals, Encryption, Signing, Agreement, Wrapping, Sessions):
     """A client of one cluster.
 
     It stays with the node that answered last, tries the next one when that node fails, and repeats what may be
@@ -41,12 +43,16 @@ class Client(Encryption, Signing, Agreement, Wrapping, Sessions):
         """Every route of the API, under its `operationId`, with JSON in and out."""
         return Api(self)
 
-    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> Envelope:
-        """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.
+    def envelopes(self, *, cache: CacheLimits | None = None) -> Envelopes:
+        """Encrypt values and files locally, under data keys that any keys wrap. Needs the package `cryptography`.
 
-        With `cache`, data keys are reused. **A cached key outlives a revocation** by up to `cache.max_age`, and its
-        uses are not in the audit log.
+        With `cache`, data keys are reused, so keep the returned object. **A cached key outlives a revocation** by up
+        to `cache.max_age`, and its uses are not in the audit log.
         """
+        return Envelopes(self, cache)
+
+    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> Envelope:
+        """The same as `envelopes`, for one key."""
         return Envelope(self, key, cache)
 
     def cluster(self, *, stale: bool = False) -> Cluster:

@@ -1,0 +1,233 @@
+"""Gets data keys from the cache or the cluster, and renews them."""
+
+import copy
+import itertools
+import logging
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import TypeGuard, cast
+
+from .._envelope_format import KEY_BYTES, invalid, key_id_of
+from .._key_cache import (
+    CachedKey,
+    Fetch,
+    KeyCache,
+    KeyResponse,
+    Lookup,
+    LookupTuple,
+    Scope,
+    evict_everywhere,
+    is_refusal,
+    normalized,
+    order,
+)
+from .._request import DataKeyRequest
+from .._tasks import AsyncSignal, AsyncTasks
+from ..models import DataKey, Decrypt, Plaintext
+from ..problems import Problem, StrongroomError, Unauthenticated, UnexpectedAnswer, Unreachable
+from .envelope_refusals import AsyncRefusals
+
+CONCURRENCY_MAX = 16
+"""Requests that one call has in flight."""
+BATCH_KEYS_MAX = 1000
+RETRY_SHARE = 0.1
+"""After a shared request has failed, a call tries by itself if it has this share of its deadline more time."""
+
+type Wanted = dict[LookupTuple, list[int]]
+"""The indexes of the items that need each data key."""
+type Use = Callable[[int, CachedKey | Problem], None]
+"""Receives an item's index and its key, at a moment when the key may be used."""
+
+
+class AsyncDataKeys:
+    """One view of the client, and a cache that other views may share."""
+
+    def __init__(self, client: AsyncRefusals, cache: KeyCache) -> None:
+        self.client, self.cache = client, cache
+        self._scope = client._scope()
+        self._files = client._credential_sources()[1]
+        self.fixed_scope = None if self._files else self._scope
+
+    def scope(self) -> Scope:
+        """The scope of a call that begins now."""
+        scope, files = self._scope, tuple([read() for read in self._files])
+        if scope.credential_files != files:
+            scope = self._scope = scope._replace(credential_files=files)
+        return scope
+
+    async def use_all(self, lookups: Mapping[int, LookupTuple], use: Use, *, is_batch: bool) -> None:
+        """Call `use` once for each item. An error that does not concern one key is raised."""
+        due: set[CachedKey] = set()
+        missing: Wanted = {}
+        for index, lookup in lookups.items():
+            if key := self.cache.use(lookup, due):
+                use(index, key)
+            else:
+                missing.setdefault(lookup, []).append(index)
+        if due:
+            self._start_renewal(list(due), is_batch=is_batch)
+        parts = split_by_request(missing, self.cache.max_uses)
+        await for_each(parts, lambda part: self._use_missing(part, use, is_batch=is_batch))
+
+    async def _use_missing(self, wanted: Wanted, use: Use, *, is_batch: bool) -> None:
+        call_number, client, deadline = next(order), self.client, self.client._limits.deadline
+        until = time.monotonic() + deadline
+        while True:
+            fetch = Fetch(AsyncSignal(), until)
+            reserved = self.cache.reserve(wanted, fetch)
+            await self._fetch(client, fetch, is_batch=is_batch)
+            wanted, has_progressed = {}, False
+            # Keys that have arrived come first, so that they do not expire while the call waits for others.
+            for key, items in sorted(reserved, key=lambda reservation: not reservation[0].fetch.done.is_set()):
+                await wait_for(key.fetch, until, RETRY_SHARE * deadline)
+                problem = copy.copy(key.problem)
+                for index in items:
+                    if problem or key.may_serve(call_number):
+                        use(index, problem or key)
+                        has_progressed = True
+                    else:
+                        wanted.setdefault(key.lookup, []).append(index)
+            if not wanted:
+                return
+            # As in any batch, each request has the whole deadline.
+            if has_progressed:
+                until = time.monotonic() + deadline
+            if (left := until - time.monotonic()) <= 0:
+                raise too_late()
+            client = self.client.with_deadline(left)
+
+    def _start_renewal(self, keys: list[CachedKey], *, is_batch: bool) -> None:
+        async def renew_part(part: Wanted) -> None:
+            fetch = Fetch(AsyncSignal(), time.monotonic() + self.client._limits.deadline)
+            self.cache.renew([keys[index] for [index] in part.values()], fetch)
+            await self._fetch(self.client, fetch, is_batch=is_batch)
+
+        async def renew() -> None:
+            try:
+                await for_each(split_by_request({key.lookup: [index] for index, key in enumerate(keys)}, 1), renew_part)
+            except Exception as error:
+                logging.getLogger("strongroom").info("cached data keys were not renewed: %s", error)
+
+        # Each key gets one renewal. If that fails, the first call after the key's expiry asks again.
+        if AsyncTasks.start_in_background(renew):
+            for key in keys:
+                key.renew_at = key.expires_at
+
+    async def _fetch(self, client: AsyncRefusals, fetch: Fetch, *, is_batch: bool) -> None:
+        results: list[KeyResponse | Problem] = []
+        try:
+            if lookups := [key.lookup for key in fetch.keys]:
+                results = await request_keys(client, lookups, is_batch=is_batch)
+                # If the credential has changed, it is unknown which one the cluster accepted.
+                if (scope := lookups[0].scope) != self.scope():
+                    fetch.refused.add(scope.credential_tag())
+        except StrongroomError as error:
+            if not concerns_one_key(error):
+                fetch.error = copy.copy(error)
+                raise
+            results = [copy.copy(error)] * len(fetch.keys)
+        finally:
+            self.cache.finish(fetch, results)
+
+
+def split_by_request(wanted: Wanted, max_uses: int) -> list[Wanted]:
+    """Parts that need at most one request each. The cluster decrypts in batches, but makes one data key at a time."""
+    if wanted and Lookup._make(next(iter(wanted))).wrapped is not None:
+        return [dict(part) for part in itertools.batched(wanted.items(), BATCH_KEYS_MAX, strict=False)]
+    return [
+        {lookup: items[start : start + max_uses]}
+        for lookup, items in wanted.items()
+        for start in range(0, len(items), max_uses)
+    ]
+
+
+def concerns_one_key(error: StrongroomError) -> TypeGuard[Problem]:
+    """Whether the items under other keys can still succeed."""
+    return is_refusal(error) and not isinstance(error, Unauthenticated)
+
+
+def too_late() -> Unreachable:
+    """The error of a call whose time ran out while it waited for another call's request."""
+    return Unreachable(["data key: no response before the deadline"], maybe_done=False)
+
+
+async def wait_for(fetch: Fetch, until: float, margin: float) -> None:
+    """Wait for a request, and raise its error unless this call has much more time than the one that sent it."""
+    if not await cast("AsyncSignal", fetch.done).wait(until):
+        raise too_late()
+    if fetch.error and (is_refusal(fetch.error) or until < fetch.until + margin):
+        raise copy.copy(fetch.error)
+
+
+async def for_each[T](parts: Iterable[T], work: Callable[[T], Awaitable[None]]) -> None:
+    """Work on several parts at once. After an error no further part begins, and the error is raised."""
+    queue = deque(parts)
+    if len(queue) <= 1:
+        for part in queue:
+            await work(part)
+        return
+    errors: list[Exception] = []
+
+    async def worker() -> None:
+        while not errors:
+            try:
+                part = queue.popleft()
+            except IndexError:
+                return
+            try:
+                await work(part)
+            except Exception as error:
+                errors.append(error)
+
+    try:
+        await AsyncTasks.run_copies(worker, min(len(queue), CONCURRENCY_MAX))
+    finally:
+        queue.clear()
+    if errors:
+        raise errors[0]
+
+
+async def new_key(client: AsyncRefusals, key: str, aad: bytes, context: bytes | None) -> KeyResponse:
+    """Ask the cluster for a new data key."""
+    new = await client._use(key, "/data-key", DataKeyRequest(8 * KEY_BYTES, aad, context=context), DataKey)
+    if new.plaintext is None or len(new.plaintext) != KEY_BYTES:
+        raise UnexpectedAnswer("the response has no 256-bit data key")
+    return KeyResponse(new.plaintext, new.ciphertext, new.key)
+
+
+async def request_keys(client: AsyncRefusals, lookups: list[Lookup], *, is_batch: bool) -> list[KeyResponse | Problem]:
+    """Ask the cluster. Only a batch of wrapped keys has several lookups."""
+    first = lookups[0]
+    if first.wrapped is None:
+        return [await new_key(client, first.key, first.aad, first.context)]
+    items = [
+        Decrypt(lookup.wrapped or b"", lookup.aad, accept_compromised=lookup.accept_compromised, context=lookup.context)
+        for lookup in lookups
+    ]
+    results: list[Plaintext | Problem]
+    if is_batch:
+        results = await client._batch(Plaintext, None, "/decrypt", items)
+    else:
+        results = [await client._use(first.key, "/decrypt", items[0], Plaintext)]
+    # The client has evicted the refused keys by their ids, which a damaged wrapped key does not show.
+    unusable = [
+        lookup.key
+        for lookup, result in zip(lookups, results, strict=True)
+        if (is_refusal(result) if isinstance(result, Problem) else result.compromised)
+    ]
+    if unusable:
+        evict_everywhere(first.scope.key_tags(*unusable))
+    return [checked_key(lookup, result) for lookup, result in zip(lookups, results, strict=True)]
+
+
+def checked_key(lookup: Lookup, result: Plaintext | Problem) -> KeyResponse | Problem:
+    """The unwrapped key, if the expected key had wrapped it."""
+    if isinstance(result, Problem):
+        return result
+    wrapped = lookup.wrapped or b""
+    if normalized(lookup.key) not in (result.key, key_id_of(wrapped)):
+        return invalid("the data was encrypted under another key")
+    if len(result.plaintext) != KEY_BYTES:
+        return invalid("the data does not contain a 256-bit data key")
+    return KeyResponse(result.plaintext, wrapped, result.key)

@@ -1,0 +1,142 @@
+# Written by generate.py from _async/envelope_reader.py: change that file.
+"""Reads an encrypted file, or ranges of it, in constant memory."""
+
+import io
+import operator
+import sys
+from types import TracebackType
+from typing import Self
+
+from .._envelope_format import TAG_BYTES, invalid
+from .._stream_base import StreamBase, StreamGuard
+from .._stream_format import CHUNK_BYTES, DAMAGED, SEALED_BYTES, ChunkCipher
+from .envelope_file import CallerFile
+
+
+class EnvelopeReader(StreamBase):
+    """What `envelopes.reader` returns. It returns only verified bytes, and raises `CryptographicFailure` otherwise.
+
+    If the file is not seekable, truncation is detected only when you read to its end.
+    """
+
+    def __init__(self, file: CallerFile, cipher: ChunkCipher) -> None:
+        self._file, self._cipher = file, cipher
+        self._guard = StreamGuard()
+        self._position = 0
+        self._chunk, self._chunk_number = b"", -1
+        self._first_chunk_offset: int | None = None
+        """Known only for a seekable file."""
+        self._last_number: int | None = None
+        self._size = sys.maxsize
+        """Of the plaintext, once the last chunk is verified."""
+
+    @property
+    def closed(self) -> bool:
+        """Whether the reader was closed."""
+        return self._guard.is_closed
+
+    def readable(self) -> bool:
+        """Always true."""
+        return True
+
+    def seekable(self) -> bool:
+        """Whether the underlying file is seekable."""
+        return self._first_chunk_offset is not None
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        """Read `size` bytes, or fewer at the end. Without a size, all the rest."""
+        return self._read(size, None)
+
+    def read1(self, size: int = -1, /) -> bytes:
+        """Read at most `size` bytes, from one chunk."""
+        rest = CHUNK_BYTES - self._position % CHUNK_BYTES
+        return self._read(rest if size < 0 else min(size, rest), None)
+
+    def readline(self, size: int | None = -1, /) -> bytes:
+        """The next line with its line feed, but at most `size` bytes."""
+        return self._read(size, b"\n")
+
+    def tell(self) -> int:
+        """The position in the plaintext."""
+        self._guard.check()
+        return self._position
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET, /) -> int:
+        """Move to a position in the plaintext. The next read fetches only the chunks that it needs."""
+        self._guard.check()
+        if not self.seekable():
+            raise io.UnsupportedOperation("the underlying file is not seekable")
+        origin = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self._size}.get(whence)
+        if origin is None:
+            raise ValueError(f"whence must be 0, 1 or 2, not {whence}")
+        if (position := origin + operator.index(offset)) < 0:
+            # As for a real file, which `zipfile` relies on.
+            raise io.UnsupportedOperation(f"the position must not be negative, but is {position}")
+        with self._guard:
+            self._position = position
+        return position
+
+    def close(self) -> None:
+        """End the reading."""
+        self._release()
+
+    def __enter__(self) -> Self:
+        self._guard.check()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._release()
+
+    def __del__(self) -> None:
+        self._release()
+
+    def _verify_end(self) -> None:
+        """In a seekable file, which is positioned after the header."""
+        if self._file.call_optional("seekable"):
+            start = self._file.call("tell")
+            self._file.call("seek", 0, io.SEEK_END)
+            sealed_size = self._file.call("tell") - start
+            if sealed_size < TAG_BYTES:
+                raise invalid(DAMAGED)
+            self._first_chunk_offset = start
+            self._last_number = (sealed_size - 1) // SEALED_BYTES
+            self._file.call("seek", start)
+            self._load(self._last_number)
+
+    def _read(self, size: int | None, delimiter: bytes | None) -> bytes:
+        left = sys.maxsize if size is None or size < 0 else operator.index(size)
+        parts = []
+        with self._guard:
+            while left > 0 and self._position < self._size:
+                number, start = divmod(self._position, CHUNK_BYTES)
+                if number != self._chunk_number:
+                    self._load(number)
+                if delimiter and (found := self._chunk.find(delimiter, start, start + left)) >= 0:
+                    left = found + 1 - start
+                part = self._chunk[start : start + left]
+                parts.append(part)
+                self._position += len(part)
+                left -= len(part)
+        return b"".join(parts)
+
+    def _load(self, number: int) -> None:
+        if self._first_chunk_offset is not None and number != self._chunk_number + 1:
+            self._file.call("seek", self._first_chunk_offset + number * SEALED_BYTES)
+        sealed = self._file.read(SEALED_BYTES)
+        is_last = number == self._last_number
+        chunk = self._cipher.decrypt(number, sealed, is_last=is_last)
+        if chunk is None and self._last_number is None and not self._file.read(1):
+            is_last = True
+            chunk = self._cipher.decrypt(number, sealed, is_last=True)
+        if chunk is None:
+            raise invalid(DAMAGED)
+        self._chunk, self._chunk_number = chunk, number
+        if is_last:
+            self._size = number * CHUNK_BYTES + len(chunk)
+
+    def _release(self) -> None:
+        self._guard.is_closed = True
+        self._chunk = b""
+        self._file.release()
