@@ -9,7 +9,7 @@ import jwt
 import pytest
 import trustme
 
-from strongroom import Client, Sign, _jwt, problems
+from strongroom import Sign, problems
 
 from .conftest import Connect
 from .scripted import NO_KEYS, running
@@ -56,16 +56,20 @@ def test_a_label_chooses_the_rsa_algorithm(cluster: Any) -> None:
         assert verified(cluster, cluster.sign_jwt(key, {}))["alg"] == alg
 
 
-def test_the_key_may_rotate_before_every_signature(cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    key, header = published(cluster, "ed25519"), _jwt.header
+def test_the_permission_to_sign_is_enough(cluster: Any) -> None:
+    key, signer = published(cluster, "ed25519"), cluster.tokens.create("signer")
+    policy = f'permit(principal == Token::"{signer.id}", action == Action::"sign", resource);'
+    cluster.api.put_policy_at_key(key, "signer", {"text": policy})
+    cluster.keys.rotate(key)
+    for options, version in [({}, 2), ({"version": 1, "headers": {"typ": "at+jwt"}}, 1)]:
+        token = cluster.with_token(signer.token).sign_jwt(key, {}, **options)
+        assert verified(cluster, token)["kid"] == f"{key}:{version}"
 
-    def rotating(*arguments: Any) -> bytes:
-        with Client() as other:
-            other.keys.rotate(key)
-        return header(*arguments)
 
-    monkeypatch.setattr(_jwt, "header", rotating)
-    assert verified(cluster, cluster.sign_jwt(key, {}))["kid"] == f"{key}:1"
+def test_one_request_signs_and_adds_no_issuer(authority: trustme.CA, ca: str, connect: Connect) -> None:
+    with running(authority, (200, {"jwt": "a.b.c", "version": 1}, {})) as node:
+        assert connect(node.address, cacert=ca).sign_jwt("k", {"iat": 1, "exp": 2}) == "a.b.c"
+        assert [seen.body for seen in node.seen] == [{"claims": {"iat": 1, "exp": 2}, "omit_issuer": True}]
 
 
 def test_a_staged_version_signs_only_when_named(cluster: Any) -> None:
@@ -96,6 +100,8 @@ def test_only_signing_keys_sign_jwts(cluster: Any, algorithm: str) -> None:
         ({"claims": {"exp": "1h"}}, "`exp` must be"),
         ({"claims": {"nbf": datetime(2100, 1, 1)}}, "with a time zone"),
         ({"claims": {"exp": 1}, "ttl": timedelta(hours=1)}, "not both"),
+        ({"claims": {"id": b"1"}}, "bytes is not JSON"),
+        ({"claims": {"ids": [2**64]}}, "must fit into 64 bits"),
         ({"claims": {}, "ttl": timedelta(0)}, "at least one second"),
         ({"claims": {}, "headers": {"alg": "none"}}, "must not contain alg"),
     ],

@@ -1,27 +1,30 @@
-"""The header and claims of a JWT (RFC 7519)."""
+"""The request to sign a JWT (RFC 7519)."""
 
-import base64
 import json
 import time
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from .models import PublicKey, Scheme
-from .problems import UnsupportedForKey
+from ._encoding import given
 
-RSA_SCHEMES: dict[str, Scheme] = {
-    "PS256": "rsa-pss-sha256",
-    "PS384": "rsa-pss-sha384",
-    "PS512": "rsa-pss-sha512",
-    "RS256": "rsa-pkcs1-sha256",
-    "RS384": "rsa-pkcs1-sha384",
-    "RS512": "rsa-pkcs1-sha512",
-}
-"""For every other `alg`, the key's default scheme is the right one."""
+EXACT_INTEGERS = range(-(2**63), 2**64)
+"""The cluster would round any other."""
 
 
-def payload(claims: Mapping[str, object], ttl: timedelta | None) -> bytes:
-    """The second part of a JWT, with `iat` and `exp` unless the claims have them."""
+@dataclass(frozen=True, slots=True)
+class SignedJwt:
+    """The response."""
+
+    jwt: str = field(repr=False)
+
+
+def request_body(
+    claims: Mapping[str, object], ttl: timedelta | None, headers: Mapping[str, object], version: int | None
+) -> dict[str, object]:
+    """The body of the request, with the claims `iat` and `exp` unless `claims` has them."""
+    if reserved := sorted(headers.keys() & {"alg", "kid", "b64"}):
+        raise ValueError(f"headers must not contain {', '.join(reserved)}: these fields are reserved")
     if ttl is not None and "exp" in claims:
         raise ValueError("pass either `ttl` or the claim `exp`, not both")
     ttl = timedelta(hours=1) if ttl is None else ttl
@@ -35,17 +38,17 @@ def payload(claims: Mapping[str, object], ttl: timedelta | None) -> bytes:
             complete[name] = int(value.timestamp())
         elif type(value) not in (int, float):
             raise TypeError(f"the claim `{name}` must be seconds since 1970 or a datetime with a time zone")
-    return _part(complete)
+    return given(
+        claims=_as_json(complete), headers=_as_json(headers) or None, version=version, omit_issuer="iss" not in claims
+    )
 
 
-def header(key: PublicKey, extra: Mapping[str, object]) -> bytes:
-    """The first part of a JWT, with `alg` and `kid` as the JWKS has them."""
-    if key.jwk.get("use") == "enc" or "alg" not in key.jwk:
-        detail = f"this {key.algorithm} key cannot sign JWTs: its JWK has no signature algorithm"
-        raise UnsupportedForKey({"code": UnsupportedForKey.code, "detail": detail})
-    return _part({"typ": "JWT", **extra, "alg": key.jwk["alg"], "kid": key.jwk["kid"]})
+def _as_json(document: Mapping[str, object]) -> object:
+    """Reject what is not JSON. Elsewhere in a request, bytes and times would become text in the API's formats."""
+    return json.loads(json.dumps(dict(document), allow_nan=False), parse_int=_exact_integer)
 
 
-def _part(document: Mapping[str, object]) -> bytes:
-    text = json.dumps(document, separators=(",", ":"), allow_nan=False)
-    return base64.urlsafe_b64encode(text.encode()).rstrip(b"=")
+def _exact_integer(text: str) -> int:
+    if (value := int(text)) not in EXACT_INTEGERS:
+        raise ValueError("an integer in a JWT must fit into 64 bits: pass a larger one as a string")
+    return value

@@ -23,8 +23,7 @@ from ..models import (
     Verify,
     VerifyMac,
 )
-from ..problems import Problem, UnexpectedAnswer
-from .keys import Keys
+from ..problems import Problem
 from .uses import Uses
 
 
@@ -59,22 +58,12 @@ class Signing(Uses):
         headers: Mapping[str, object] | None = None,
         version: int | None = None,
     ) -> str:
-        """A complete JWT whose `kid` and `alg` match the JWKS, even if the key rotates during the call.
+        """A complete JWT whose `kid` and `alg` match the JWKS. It takes one request and the permission `sign`.
 
-        Adds `iat`, and `exp` after `ttl` (one hour by default), unless `claims` has them.
+        Adds `iat`, and `exp` after `ttl` (one hour by default), unless `claims` has them. Adds no `iss`.
         """
-        headers = headers or {}
-        if reserved := sorted(headers.keys() & {"alg", "kid", "b64"}):
-            raise ValueError(f"headers must not contain {', '.join(reserved)}: these fields are reserved")
-        payload = _jwt.payload(claims, ttl)
-        public = Keys(self).public_key(key, version=version)
-        message = _jwt.header(public, headers) + b"." + payload
-        scheme = _jwt.RSA_SCHEMES.get(public.jwk["alg"])
-        # Name the version, so that the signature matches the header even if the key has just rotated.
-        signed = self.sign(key, message, scheme=scheme, encoding="jws", version=public.version)
-        if signed.version != public.version:
-            raise UnexpectedAnswer(f"the server signed with key version {signed.version} instead of {public.version}")
-        return (message + b"." + signed.signature).decode()
+        body = _jwt.request_body(claims, ttl, headers or {}, version)
+        return (self._use(key, "/sign-jwt", body, _jwt.SignedJwt)).jwt
 
     def verify(
         self,
