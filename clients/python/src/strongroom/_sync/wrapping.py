@@ -16,10 +16,20 @@ class Wrapping(Uses):
         return self._use(key, "/wrap", given(scheme=scheme, **only_bytes(key_material=key_material)), Wrapped)
 
     def wrap_key(
-        self, key: str, exported: str, *, form: KeyFormat | None = None, scheme: Scheme | None = None
+        self,
+        key: str,
+        exported: str,
+        *,
+        form: KeyFormat | None = None,
+        scheme: Scheme | None = None,
+        azure_kid: str | None = None,
     ) -> Wrapped:
-        """Wrap the primary version of the key `exported` under `key`. That is an export, with the same conditions."""
-        return self._use(key, "/wrap", given(key=exported, format=form, scheme=scheme), Wrapped)
+        """Wrap the primary version of the key `exported` under `key`. That also needs `export_key` for it.
+
+        With `azure_kid`, the identifier of `key` in Azure Key Vault, the result is the content of a `.byok` file.
+        """
+        body = given(key=exported, format=form, scheme=scheme, azure_kid=azure_kid)
+        return self._use(key, "/wrap", body, Wrapped)
 
     def unwrap(
         self,

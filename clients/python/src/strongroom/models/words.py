@@ -87,6 +87,7 @@ Scheme = Literal[
     "rsa-oaep-sha512",
     "aes-kwp",
     "rsa-aes-kwp",
+    "rsa-aes-kwp-sha1",
     "hpke-x25519",
 ]
 Encoding = Literal["der", "raw", "jws"]
