@@ -34,6 +34,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("command", records::command),
     ("configuration", cli::is_valid_configuration),
     ("der", keys::der),
+    ("envelope", messages::envelope),
     ("forwarded-request", gateway::is_valid_forwarded_request),
     ("http-response", strongroom_pkcs11::is_valid_response),
     ("import-blob", messages::import_blob),

@@ -1,10 +1,13 @@
 //! Fuzz targets for ciphertext formats. The inputs in the seed corpus are encrypted with fixed
 //! keys: either one whose bytes are all 7, or the RSA key in `seeds/der`.
 
+use std::io::{Cursor, Read};
 use std::sync::LazyLock;
 
+use client::formats::DataKey;
+use client::formats::envelope::{Envelope, EnvelopeCipher};
+use client::formats::file::{FileHeader, FileReader};
 use crypto::key::Key;
-use crypto::stream::{self, StreamHeader};
 use crypto::wrapped::{self, ParsedBlob, WrapContext};
 use crypto::{Header, seal};
 use model_types::{Algorithm, Scheme};
@@ -20,11 +23,25 @@ pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
         let decrypted = crypto::decrypt(&key(header.suite.key_len()), b"", bytes);
         return decrypted.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok();
     }
-    let Ok(header) = StreamHeader::read(&mut bytes) else { return false };
+    let Ok(header) = FileHeader::read(&mut bytes) else { return false };
+    let reader = || FileReader::new(&header, &data_key(), Cursor::new(bytes));
     let mut decrypted = Vec::new();
-    let is_valid = stream::decrypt(&header, &key(32), &mut bytes, &mut decrypted, |_| {}).is_ok();
+    let is_valid = reader().read_to_end(&mut decrypted).is_ok();
     assert_eq!(decrypted, if is_valid { PLAINTEXT } else { b"" });
+    assert_eq!(reader().plaintext_len().ok(), is_valid.then_some(PLAINTEXT.len() as u64));
     is_valid
+}
+
+/// Decrypts the input as an envelope. Any success must yield `PLAINTEXT`.
+pub(crate) fn envelope(bytes: &[u8]) -> bool {
+    let Ok(envelope) = Envelope::parse(bytes) else { return false };
+    assert_eq!(envelope.rewrapped(envelope.wrapped_key()).as_deref(), Ok(bytes));
+    let decrypted = EnvelopeCipher::new(&data_key()).decrypt(&envelope, b"");
+    decrypted.inspect(|plaintext| assert_eq!(plaintext, PLAINTEXT)).is_ok()
+}
+
+fn data_key() -> DataKey {
+    DataKey::new(vec![7; DataKey::BYTES].into()).expect("the size is right")
 }
 
 /// Parses the input as a wrapped key, in the format stored in the replicated state.

@@ -5,6 +5,7 @@ pub(crate) mod bad_input;
 pub(crate) mod command_line;
 pub(crate) mod dev;
 pub(crate) mod envelope_vectors;
+pub(crate) mod envelopes;
 pub(crate) mod files;
 pub(crate) mod k8s_kms;
 pub(crate) mod key_commands;

@@ -1,9 +1,12 @@
 //! Tests the published vectors of envelopes and encrypted files.
 
+use std::io::Read;
+
 use chaos_tests::joining_node::{output_text, run};
 use chaos_tests::requirements::tool;
-use crypto::SecretBytes;
-use crypto::stream::{self, StreamHeader};
+use client::formats::DataKey;
+use client::formats::envelope::{Envelope, EnvelopeCipher};
+use client::formats::file::{FileHeader, FileReader};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -28,13 +31,30 @@ fn exactly_the_valid_files_decrypt() {
     }
 }
 
+#[test]
+fn exactly_the_valid_envelopes_decrypt() {
+    let vectors: Value = serde_json::from_str(VECTORS).unwrap();
+    for vector in vectors["envelopes"].as_array().unwrap() {
+        let stored = bytes(&vector["envelope"]);
+        let plaintext = Envelope::parse(&stored).ok().and_then(|envelope| {
+            let key = data_key(envelope.wrapped_key(), &vectors["data_keys"])?;
+            EnvelopeCipher::new(&key).decrypt(&envelope, &bytes(&vector["local_aad"])).ok()
+        });
+        let plaintext = plaintext.map(hex::encode);
+        assert_eq!(plaintext.as_deref(), vector["plaintext"].as_str(), "{}", vector["name"]);
+    }
+}
+
 fn decrypt(mut file: &[u8], data_keys: &Value) -> Option<Vec<u8>> {
-    let header = StreamHeader::read(&mut file).ok()?;
-    let key = bytes(data_keys.get(hex::encode(header.wrapped_key()))?);
-    let key = SecretBytes::from_zeroizing(key.into());
+    let header = FileHeader::read(&mut file).ok()?;
+    let key = data_key(header.wrapped_key(), data_keys)?;
     let mut plaintext = Vec::new();
-    stream::decrypt(&header, &key, &mut file, &mut plaintext, |_| {}).ok()?;
+    FileReader::new(&header, &key, file).read_to_end(&mut plaintext).ok()?;
     Some(plaintext)
+}
+
+fn data_key(wrapped: &[u8], data_keys: &Value) -> Option<DataKey> {
+    DataKey::new(bytes(data_keys.get(hex::encode(wrapped))?).into()).ok()
 }
 
 fn bytes(part: &Value) -> Vec<u8> {

@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 /// Runs a bash script in `folder`, with `strongroom` on `PATH` and the cluster's credentials set.
 /// Returns its stdout.
-async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
+pub(super) async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
     let output = run(&mut shell_command(cluster, folder, &["bash"], lines)).await;
     assert!(output.status.success(), "{lines}\n{}", output_text(&output));
     String::from_utf8(output.stdout).expect("text")
