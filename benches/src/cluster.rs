@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::process::Command;
 use std::str::FromStr;
 
-use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::dev_cluster::{DevCluster, binary};
 use wire::{CreateKey, ServeOn, SettingsPatch};
 
 use crate::load::{LoadTarget, Request, Workload};
@@ -15,6 +16,14 @@ pub fn target(cluster: &DevCluster) -> LoadTarget {
     let processes = cluster.nodes.iter().map(|node| node.process_id).collect();
     let ca = fs::read_to_string(&cluster.ca).expect("the CA is a file");
     LoadTarget::new(addresses, processes, &cluster.token, &ca)
+}
+
+/// Returns the `strongroom` command, with the cluster's first node and its token.
+pub fn command_line(cluster: &DevCluster) -> Command {
+    let mut command = Command::new(binary());
+    command.env("STRONGROOM_ADDR", &cluster.nodes[0].address);
+    command.env("STRONGROOM_CACERT", &cluster.ca).env("STRONGROOM_TOKEN", &cluster.token);
+    command
 }
 
 /// Returns the address of each node's metrics endpoint.

@@ -53,6 +53,17 @@ fn kmip_reports_its_figures() {
 }
 
 #[test]
+fn local_encryption_reports_its_figures() {
+    let figures = ["strongroom encrypt, six bytes: µs, µs of the baseline, ratio"];
+    assert_reports(&mut benchmark("local-encryption"), &figures);
+}
+
+#[test]
+fn commands_reports_its_figures() {
+    assert_reports(&mut benchmark("commands"), &["key list: ms, ms at ten times the size"]);
+}
+
+#[test]
 fn pkcs11_reports_its_figures() {
     let figures = ["ecdsa-p256: library over API", "stripped library: bytes"];
     assert_reports(&mut benchmark("pkcs11"), &figures);

@@ -1,6 +1,6 @@
 //! `cargo xtask measure`: runs a test or benchmark at full size on a release build.
 //!
-//! Each entry of `xtask/measurements.toml` has a cargo command or a chaos scenario with its sizes, or
+//! Each entry of `xtask/measurements.toml` has a cargo command, a Python script or a chaos scenario, or
 //! lists other entries. A command reports a figure by printing `FIGURE name = value`; a run without
 //! figures fails. The report goes to `target/measurements`, from where you can update
 //! `docs/reference/results.md`.
@@ -32,6 +32,8 @@ struct Measurement {
     /// The cargo command, without `cargo`.
     #[serde(default)]
     cargo: Vec<String>,
+    /// A script in `clients/python` to run instead of a command.
+    python: Option<String>,
     /// A built-in chaos scenario to run instead of a command. The size `MINUTES` repeats its faults,
     /// and `SEEDS` runs it with each seed from 1 to that number.
     scenario: Option<String>,
@@ -210,6 +212,11 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
         ["run", "--release", "-p", "benches", "--", bench] => {
             program(build_bench(measurement.tool_profile())?, &[bench])
         }
+        [] if let Some(script) = &measurement.python => {
+            let mut python = program(tools::client_python()?, &["-B", script]);
+            python.current_dir(root().join("clients/python")).env("PYTHONPATH", "src");
+            python
+        }
         ref words => cargo(words),
     };
     command.envs(&measurement.sizes).env("BENCH_OUTPUT", out);
@@ -248,7 +255,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
         };
     }
     // Another xtask command builds the server itself.
-    if measurement.cargo[0] != "xtask" {
+    if measurement.cargo.first().is_none_or(|word| word != "xtask") {
         let profile = measurement.server_profile();
         // `dist` builds the `lto` profile with other features. Building it here too would overwrite
         // that binary, and repeat the slow link step.

@@ -8,6 +8,7 @@ mod against_previous;
 mod audit_isolation;
 mod backup_cost;
 mod capacity;
+mod commands;
 mod console;
 mod create_rate;
 mod growth;
@@ -20,6 +21,7 @@ mod large_node;
 mod large_state;
 mod latency;
 mod linked_signing;
+mod local_encryption;
 mod many_keys;
 mod overload;
 mod past_access;
@@ -42,6 +44,7 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("audit-isolation", audit_isolation::main),
     ("backup-cost", backup_cost::main),
     ("capacity", capacity::main),
+    ("commands", || exit_code(commands::main)),
     ("console", console::main),
     ("create-rate", || exit_code(create_rate::main)),
     ("growth", growth::main),
@@ -54,6 +57,7 @@ const BENCHMARKS: &[(&str, Benchmark)] = &[
     ("large-state", large_state::main),
     ("latency", latency::main),
     ("linked-signing", linked_signing::main),
+    ("local-encryption", local_encryption::main),
     ("many-keys", many_keys::main),
     ("overload", overload::main),
     ("past_access", past_access::main),
