@@ -64,6 +64,7 @@ const CHECKS: [Step; 14] = [
             "chaos-tests/kmip",
             "chaos-tests/aws",
             "chaos-tests/certificates",
+            "chaos-tests/databases",
             "chaos-tests/guards",
             "chaos-tests/pkcs11",
             "chaos-tests/seals",
@@ -104,11 +105,11 @@ const CHECKS: [Step; 14] = [
             "console/assets/console.js",
         ];
         run(&mut program(modules.join(".bin/tsc"), &types))?;
-        let syntax = ["--noEmit", "--noCheck", "clients/examples/typescript/main.ts"];
-        run(&mut program(modules.join(".bin/tsc"), &syntax))
+        let mut syntax = program(modules.join(".bin/tsc"), &["--noEmit", "--noCheck"]);
+        run(syntax.args(example_sources("typescript/*.ts")?))
     }),
     ("go", || {
-        let difference = read(&mut program("gofmt", &["-d", "clients/examples/go/main.go"]))?;
+        let difference = read(program("gofmt", &["-d"]).args(example_sources("go/*.go")?))?;
         if !difference.is_empty() {
             return Err(Failure(format!("run `gofmt -w`:\n{difference}")));
         }
@@ -118,7 +119,7 @@ const CHECKS: [Step; 14] = [
     ("java", || {
         let mut javac = program("javac", &["-Xlint:all", "-Werror", "-proc:none"]);
         javac.args(["--should-stop=ifError=PARSE", "--should-stop=ifNoError=PARSE"]);
-        run(javac.arg("clients/examples/java/Main.java"))
+        run(javac.args(example_sources("java/*.java")?))
     }),
 ];
 
@@ -129,6 +130,12 @@ const FIXES: [Step; 2] = [
     }),
     ("fmt", || run(&mut cargo(&["fmt", "--all"]))),
 ];
+
+/// Lists an example's own files. Its folder can also hold generated code, which Git ignores.
+fn example_sources(pattern: &str) -> Outcome<Vec<String>> {
+    let listed = read(&mut program("git", &["ls-files", &format!("clients/examples/{pattern}")]))?;
+    Ok(listed.lines().map(str::to_owned).collect())
+}
 
 pub(crate) fn check(names: &[String]) -> Outcome {
     let mut steps = select(&CHECKS, names)?;
