@@ -92,7 +92,7 @@ impl Command {
         use shared::block_on;
         match self {
             Self::Server(server) => server::run(&server),
-            Self::Dev(dev) => block_on(dev::run(dev)),
+            Self::Dev(dev) => block_on(dev::run(dev, global.format)),
             Self::Setup(setup) => block_on(setup::run(setup, global)),
             Self::Init(init) => block_on(init::run(init)),
             Self::Join(join) => block_on(join::run(join)),

@@ -6,15 +6,18 @@ mod console;
 mod files;
 mod kmip;
 mod listeners;
+mod lock;
 mod mark;
 mod members;
 mod plan;
+mod ports;
 mod prepare;
 mod servers;
 mod softhsm;
 
 use std::process::ExitCode;
 
+pub(super) use self::lock::exit_with_dev;
 use crate::logging::print_stderr;
 
 #[derive(clap::Args, Debug)]
@@ -34,9 +37,9 @@ enum Command {
     Restart(members::NodeOptions),
 }
 
-pub(crate) async fn run(dev: Dev) -> ExitCode {
+pub(crate) async fn run(dev: Dev, format: cli::Format) -> ExitCode {
     let outcome = match dev.command {
-        None => cluster::run(dev.cluster).await,
+        None => cluster::run(dev.cluster, format).await,
         Some(Command::Kill(member)) => members::kill(&member).await,
         Some(Command::Restart(member)) => members::restart(&member).await,
     };

@@ -16,11 +16,14 @@ pub(crate) struct Server {
     /// The configuration file of the node
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
+    /// Exit when the `strongroom dev` that runs the cluster in this directory ends
+    #[arg(long, value_name = "D", hide = true)]
+    exit_with_dev: Option<PathBuf>,
     #[command(flatten)]
     sysexits: Sysexits,
 }
 
-pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
+pub(crate) fn run(Server { config: file, exit_with_dev, sysexits }: &Server) -> ExitCode {
     let fail = |message: String, kind| {
         print_stderr(message);
         sysexits.code(kind)
@@ -31,6 +34,10 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     };
     if let Err(error) = environment::apply(&config.hsm.environment) {
         let message = format!("strongroom server: [hsm.environment] cannot be applied: {error}");
+        return fail(message, ExitKind::Configuration);
+    }
+    if let Some(Err(error)) = exit_with_dev.as_deref().map(super::dev::exit_with_dev) {
+        let message = format!("strongroom server: cannot watch `strongroom dev`: {error}");
         return fail(message, ExitKind::Configuration);
     }
     if let Err(error) = logging::start(&config.log) {

@@ -9,14 +9,17 @@ use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
 
+use cli::Format;
 use cli::kit::NewKit;
 use client::Client;
 use model_types::{MemberRole, Minting};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+use super::lock::ClusterLock;
 use super::mark::mark_as_development;
-use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind};
+use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind, create_dir};
+use super::ports::NodePorts;
 use super::prepare::prepare;
 use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
 use super::{console, files, kmip, listeners, members};
@@ -32,11 +35,12 @@ pub(super) struct DevOptions {
     /// cluster
     #[arg(long, value_name = "D", default_value = members::DATA_DIR)]
     data_dir: PathBuf,
-    /// The API port of node n1. Each further node adds 10 (by default 8443, 8453, 8463). A node's
-    /// peer port is its API port + 1, its admin port + 2, its AWS port + 3, its Vault port + 4, and
-    /// its KMIP port + 5. The console is at the base port + 6
-    #[arg(long, default_value_t = 8443)]
-    base_port: u16,
+    /// The API port of node n1, or 0 to pick free ports; default: 8443. Each further node adds 10.
+    /// A node's peer port is its API port + 1, its admin port + 2, its AWS port + 3, its Vault
+    /// port + 4, its KMIP port + 5, and the port of its own console + 7. The cluster's console is at
+    /// n1's API port + 6. `-o json` prints the addresses on one line once the cluster is ready
+    #[arg(long)]
+    base_port: Option<u16>,
     /// The type of HSM that each node uses
     #[arg(long, value_enum, default_value_t = SlotKind::Embedded)]
     hsm: SlotKind,
@@ -66,7 +70,7 @@ pub(super) struct DevOptions {
     recovery_kit: bool,
 }
 
-pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
+pub(super) async fn run(cluster: DevOptions, format: Format) -> Result<(), String> {
     let DevOptions {
         nodes,
         data_dir,
@@ -80,7 +84,6 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
         minting,
         recovery_kit,
     } = cluster;
-    let ports = Ports { base: base_port, peers_advertised: peer_advertise_base_port };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     // Also stop the nodes when the terminal is closed.
@@ -93,17 +96,21 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
         }
     };
     tokio::pin!(shutdown);
-    let mut plan = ClusterPlan::new(nodes, &data_dir, ports, hsm, zones)?;
+    let dir = create_dir(&data_dir)?;
+    let _running = ClusterLock::acquire(&dir).await?;
+    let node_ports = NodePorts::choose(base_port, nodes, &dir)?;
+    let ports = Ports { bases: &node_ports.bases, peers_advertised: peer_advertise_base_port };
+    let mut plan = ClusterPlan::new(nodes, dir, ports, hsm, zones)?;
     plan.assign_roles(arbiter.as_deref(), &standby)?;
     let resumed = prepare(&plan, &audit_segment_leaves)?;
-    let _running = members::ClusterLock::acquire(&plan.dir)?;
+    node_ports.save_moves(&plan).map_err(|error| format!("{}: {error}", plan.dir.display()))?;
 
     cli::warn_if_unoptimized();
     let addresses = listeners::configure(&plan).map_err(|error| error.to_string())?;
 
     let mut servers = Servers(Vec::new());
     for node in &plan.nodes {
-        servers.0.push(start(node)?);
+        servers.0.push(start(&plan.dir, node)?);
     }
     let pids: Vec<u32> = servers.0.iter().map(Child::id).collect();
     let build = async {
@@ -147,15 +154,26 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
             ));
             None
         });
-    let link = match &console_url {
+    let cargo_folder = cargo_output_folder();
+    files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
+    let link = match console_url.as_ref().filter(|_| format != Format::Json) {
         Some(url) => Some(console::sign_in_link(&plan, url).await.unwrap_or_else(|| url.clone())),
         None => None,
     };
-    let cargo_folder = cargo_output_folder();
-    files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
-    files::write_cluster(&plan, &pids, &addresses, console_url.as_deref(), aws_region.as_deref())
-        .map_err(|error| error.to_string())?;
-    print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()), link);
+    let description = files::write_cluster(
+        &plan,
+        &pids,
+        &addresses,
+        console_url.as_deref(),
+        aws_region.as_deref(),
+    )
+    .map_err(|error| error.to_string())?;
+    if format == Format::Json {
+        // Keep the cluster running even if stdout is closed.
+        let _ = cli::print(&description.to_string());
+    } else {
+        print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()), link);
+    }
     shutdown.await;
     print_step("stopping");
     tokio::join!(stop(servers), members::stop_restarted(&plan.dir, &pids));

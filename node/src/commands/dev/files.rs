@@ -1,7 +1,7 @@
 //! The files that `dev` writes for users and scripts: `env`, `ca.pem`, `token` and `cluster.json`.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -81,14 +81,14 @@ fn with_path(env: &str, folder: Option<&Path>) -> String {
 }
 
 /// Writes `cluster.json`, which describes the development cluster's nodes. It is written atomically
-/// at the end of startup, so scripts can wait for it to appear.
+/// at the end of startup, so scripts can wait for it to appear. Returns its content.
 pub(super) fn write_cluster(
     plan: &ClusterPlan,
     pids: &[u32],
     addresses: &Addresses,
     console_url: Option<&str>,
     aws_region: Option<&str>,
-) -> io::Result<()> {
+) -> io::Result<Value> {
     let token = files::read_text(&plan.token()).map_err(io::Error::other)?.to_string();
     let module = match plan.hsm {
         SlotKind::Softhsm => Some(softhsm::module().map_err(io::Error::other)?),
@@ -139,7 +139,7 @@ pub(super) fn write_cluster(
         "nodes": nodes,
     });
     replace_cluster(&plan.dir, &document)?;
-    io::stdout().flush()
+    Ok(document)
 }
 
 fn replace_cluster(dir: &Path, document: &Value) -> io::Result<()> {

@@ -3,7 +3,6 @@
 //! A node's process is found through its admin socket, regardless of who started it. `dev` also
 //! stops nodes started by `dev restart`, although they are not its children.
 
-use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::shared::text;
 use super::files::{self, DevNode};
+use super::lock::is_locked;
 use super::servers::{self, START_TIMEOUT, STOP_TIMEOUT};
 use crate::admin::AdminClient;
 use crate::logging::print_stderr;
@@ -54,7 +54,7 @@ pub(super) fn data_dir_option(dir: &Path) -> String {
 pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
     let node = find(member)?;
     let dir = &member.data_dir;
-    if !ClusterLock::is_taken(dir) {
+    if !is_locked(dir) {
         let dir_option = data_dir_option(dir);
         return Err(format!(
             "the cluster is stopped: `strongroom dev{dir_option}` starts all of it"
@@ -66,7 +66,7 @@ pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
         stop_process(&node, process, Signal::KILL).await?;
     }
     let log = dir.join(&node.name).join("server.log");
-    let mut child = servers::start_detached(&node.name, &node.config, &log)?;
+    let mut child = servers::start_detached(dir, &node.name, &node.config, &log)?;
     files::write_process(dir, &node.name, child.id()).map_err(|error| error.to_string())?;
     let deadline = Instant::now() + START_TIMEOUT;
     while !node.admin().node().await.is_ok_and(|view| view.phase == "serving") {
@@ -131,32 +131,4 @@ async fn stop_process(node: &DevNode, process: Pid, signal: Signal) -> Result<()
         sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Whether a process has locked this file or directory.
-fn is_locked(path: &Path) -> bool {
-    File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
-}
-
-/// Locks the directory of the cluster for as long as `strongroom dev` runs it.
-pub(super) struct ClusterLock {
-    _lock: File,
-}
-
-impl ClusterLock {
-    pub(super) fn acquire(dir: &Path) -> Result<Self, String> {
-        let folder = File::open(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        match folder.try_lock() {
-            Err(TryLockError::WouldBlock) => {
-                Err(format!("another `strongroom dev` runs the cluster in {}", dir.display()))
-            }
-            // Continue if the file system cannot lock directories: only `dev restart` depends on
-            // the lock.
-            Ok(()) | Err(TryLockError::Error(_)) => Ok(Self { _lock: folder }),
-        }
-    }
-
-    fn is_taken(dir: &Path) -> bool {
-        is_locked(dir)
-    }
 }

@@ -5,8 +5,12 @@ use std::path::{Path, PathBuf};
 
 use wire::MemberRole;
 
+use super::ports::consecutive_bases;
 use crate::admin::AdminClient;
 use crate::config::Config;
+
+/// How far the API ports of two nodes are apart.
+pub(super) const PORTS_PER_NODE: u16 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
 pub(crate) enum SlotKind {
@@ -21,11 +25,27 @@ pub(super) struct ClusterPlan {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Ports {
-    pub(super) base: u16,
+pub(super) struct Ports<'a> {
+    /// The API port of each node.
+    pub(super) bases: &'a [u16],
     /// The port number from which the nodes' advertised peer ports are computed, if traffic between
     /// the nodes is routed through a proxy.
     pub(super) peers_advertised: Option<u16>,
+}
+
+/// Creates the directory of a cluster, and returns its absolute path.
+pub(super) fn create_dir(dir: &Path) -> Result<PathBuf, String> {
+    fs::create_dir_all(dir)
+        .and_then(|()| dir.canonicalize())
+        .map_err(|error| format!("{}: {error}", dir.display()))
+}
+
+fn node_name(index: u16) -> String {
+    format!("n{}", index + 1)
+}
+
+pub(super) fn node_dir(dir: &Path, index: u16) -> PathBuf {
+    dir.join(node_name(index))
 }
 
 pub(super) struct PlannedNode {
@@ -89,8 +109,8 @@ impl ClusterPlan {
 
     pub(super) fn new(
         count: u16,
-        dir: &Path,
-        ports: Ports,
+        dir: PathBuf,
+        ports: Ports<'_>,
         hsm: SlotKind,
         zones: Vec<String>,
     ) -> Result<Self, String> {
@@ -98,23 +118,19 @@ impl ClusterPlan {
             let named = zones.len();
             return Err(format!("--zones names {named} zones for {count} nodes"));
         }
-        let Ports { base, peers_advertised } = ports;
-        for base in [Some(base), peers_advertised].into_iter().flatten() {
-            if base.checked_add(10 * count - 1).is_none() {
-                return Err(format!("the base port {base} leaves no room for {count} nodes"));
-            }
-        }
-        fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let dir = dir.canonicalize().map_err(|error| format!("{}: {error}", dir.display()))?;
+        let Ports { bases, peers_advertised } = ports;
+        let advertised = peers_advertised.map(|base| consecutive_bases(base, count)).transpose()?;
+        let advertised = advertised.as_deref().unwrap_or(bases);
         let mut zones = zones.into_iter();
         let nodes = (0..count)
-            .map(|i| PlannedNode {
-                name: format!("n{}", i + 1),
+            .zip(bases.iter().zip(advertised))
+            .map(|(index, (base, advertised))| PlannedNode {
+                name: node_name(index),
                 zone: zones.next(),
                 role: MemberRole::Voter,
-                base: base + 10 * i,
-                peers_advertised: peers_advertised.unwrap_or(base) + 10 * i + 1,
-                dir: dir.join(format!("n{}", i + 1)),
+                base: *base,
+                peers_advertised: advertised + 1,
+                dir: node_dir(&dir, index),
             })
             .collect();
         Ok(Self { dir, hsm, nodes })

@@ -22,12 +22,7 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
         .collect();
     if !busy.is_empty() {
         let busy = busy.join(", ");
-        let hint = if plan.dir.join("cluster.json").exists() {
-            " (this cluster may already be running)"
-        } else {
-            ""
-        };
-        return Err(format!("these ports of 127.0.0.1 are taken{hint}: {busy}; see --base-port"));
+        return Err(format!("these ports of 127.0.0.1 are taken: {busy}; see --base-port"));
     }
     let existing = plan.dir.join("cluster.json").exists();
     if existing {

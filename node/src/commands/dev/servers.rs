@@ -8,6 +8,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
+use super::lock::is_locked;
 use super::plan::PlannedNode;
 
 /// How long a node may take to generate its HSM keys and start responding.
@@ -26,18 +27,24 @@ impl Drop for Servers {
     }
 }
 
-pub(super) fn start(node: &PlannedNode) -> Result<Child, String> {
+pub(super) fn start(dir: &Path, node: &PlannedNode) -> Result<Child, String> {
     let log = node.dir.join("server.log");
-    spawn(&mut server(&node.config(), &log)?, &node.name)
+    spawn(&mut server(dir, &node.config(), &log)?, &node.name)
 }
 
 /// Starts a server in its own process group, so that it outlives this command and does not receive
 /// its Ctrl-C.
-pub(super) fn start_detached(name: &str, config: &Path, log: &Path) -> Result<Child, String> {
-    spawn(server(config, log)?.process_group(0), name)
+pub(super) fn start_detached(
+    dir: &Path,
+    name: &str,
+    config: &Path,
+    log: &Path,
+) -> Result<Child, String> {
+    spawn(server(dir, config, log)?.process_group(0), name)
 }
 
-fn server(config: &Path, log: &Path) -> Result<Command, String> {
+/// Builds the command for a node of the cluster in `dir`.
+fn server(dir: &Path, config: &Path, log: &Path) -> Result<Command, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let log = std::fs::OpenOptions::new()
         .create(true)
@@ -47,6 +54,9 @@ fn server(config: &Path, log: &Path) -> Result<Command, String> {
     let output = log.try_clone().map_err(|error| error.to_string())?;
     let mut server = Command::new(program);
     server.args(["server", "--config"]).arg(config);
+    if is_locked(dir) {
+        server.arg("--exit-with-dev").arg(dir);
+    }
     server.stdin(Stdio::null()).stdout(output).stderr(log);
     Ok(server)
 }
