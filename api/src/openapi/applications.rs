@@ -1,15 +1,16 @@
 //! The small OpenAPI document for applications, from which generators make clients that need no casts.
 //!
-//! It is the full document without administration, batches, dry runs and sealed responses. Each body
-//! therefore has one plain type.
+//! It is the full document without administration, dry runs and sealed responses, and with batches as
+//! operations of their own. Each body therefore has one plain type.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::json::text;
+use super::bodies::{batch_schema, results_schema};
+use super::json::{schema_ref, text};
 use super::schemas::remove_null;
-use crate::routes::route::{Batch, BodySchema, Route};
+use crate::routes::route::{BATCH_SUFFIX, Batch, BodySchema, Route};
 
 const OPERATIONS: [&str; 17] = [
     "login",
@@ -47,16 +48,18 @@ const OMITTED_PROBLEM_FIELDS: [&str; 3] = ["approval", "errors", "last_used_at"]
 pub(crate) fn document(routes: &[Route]) -> Value {
     let single =
         |body: Option<BodySchema>| body.map(|body| BodySchema { batch: Batch::No, ..body });
-    let routes: Vec<_> = (routes.iter().filter(|route| OPERATIONS.contains(&route.name)))
+    let routes: Vec<_> = routes.iter().filter(|route| OPERATIONS.contains(&route.name)).collect();
+    let single_routes: Vec<_> = routes
+        .iter()
         .map(|route| Route {
             request: single(route.request),
             response: single(route.response),
             has_dry_run: false,
             summary: route.summary.trim_end_matches(", or a batch of them"),
-            ..route.clone()
+            ..(*route).clone()
         })
         .collect();
-    let mut document = super::document(routes.iter());
+    let mut document = super::document(single_routes.iter());
     document["info"]["title"] = "Strongroom for applications".into();
     let mut tags = BTreeSet::new();
     for operation in members(&mut document["paths"]).flat_map(members) {
@@ -86,12 +89,46 @@ pub(crate) fn document(routes: &[Route]) -> Value {
             all[name]["required"] = json!([field]);
         }
     }
+    for route in routes.iter().filter(|route| route.has_batches()) {
+        add_batch_operations(route, &mut document["paths"], &mut all);
+    }
     let mut used = BTreeSet::new();
     add_references(&document["paths"], &all, &mut used);
     document["components"]["schemas"] =
         used.into_iter().map(|name| (name.clone(), all[name].take())).collect();
     document.sort_all_objects();
     document
+}
+
+/// Copies a route's operations to its paths for batches, and adds the schemas of their bodies.
+fn add_batch_operations(route: &Route, paths: &mut Value, all: &mut Value) {
+    let (Some(request), Some(response)) = (route.request, route.response) else { return };
+    let item = (request.name)();
+    let output = (response.name)();
+    let batch = format!("{item}Batch");
+    let result = format!("{output}Result");
+    let results = format!("{output}Results");
+    let mut properties = all[&output]["properties"].clone();
+    properties["problem"] = schema_ref("Problem");
+    all[&result] = json!({
+        "description": format!("One item's result: either `problem`, or the fields of `{output}`."),
+        "type": "object",
+        "properties": properties,
+    });
+    all[&batch] = batch_schema(&item);
+    all[&results] = results_schema(&result);
+    for path in route.namespaced().into_iter().chain([route.path.to_owned()]) {
+        let mut operation = paths[&path]["post"].clone();
+        let name = format!("{}_batch", route.name);
+        operation["operationId"] =
+            text(&operation["operationId"]).replacen(route.name, &name, 1).into();
+        operation["summary"] =
+            format!("Call `{}` for up to {} items", route.name, wire::BATCH_MAX).into();
+        operation["requestBody"]["content"]["application/json"]["schema"] = schema_ref(&batch);
+        operation["responses"]["200"]["content"]["application/json"]["schema"] =
+            schema_ref(&results);
+        paths[path + BATCH_SUFFIX] = json!({"post": operation});
+    }
 }
 
 /// Makes a schema one plain type.
@@ -168,7 +205,7 @@ fn remove(object: &mut Value, names: &[&str]) {
 fn every_body_of_an_application_has_one_plain_type() {
     let document = document(&crate::routes::table().routes);
     let text = document.to_string();
-    for keyword in ["oneOf", "anyOf", "allOf", "\"null\"", "dry_run", "recipient", "batch"] {
+    for keyword in ["oneOf", "anyOf", "allOf", "\"null\"", "dry_run", "recipient"] {
         assert!(!text.contains(keyword), "{keyword}");
     }
     for name in OPERATIONS {
@@ -178,6 +215,13 @@ fn every_body_of_an_application_has_one_plain_type() {
     for (name, field, _) in SECRET_FIELDS {
         assert!(schemas[name]["required"].as_array().unwrap().contains(&field.into()), "{name}");
         assert!(schemas[name]["properties"][field].is_object(), "{name}");
+    }
+    for path in ["/v1/decrypt/batch", "/v1/namespaces/{ns}/keys/{name}/decrypt/batch"] {
+        let body = &document["paths"][path]["post"]["requestBody"]["content"]["application/json"];
+        assert_eq!(referenced(&body["schema"]), Some("DecryptBatch"), "{path}");
+    }
+    for field in ["plaintext", "problem"] {
+        assert!(schemas["PlaintextResult"]["properties"][field].is_object(), "{field}");
     }
     assert!(schemas.as_object().unwrap().values().all(|schema| schema["type"].is_string()));
 }

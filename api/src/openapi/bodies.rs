@@ -25,16 +25,7 @@ pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
                 "anyOf": [schema_ref(&item_name), schema_ref(&batch)],
             }),
         ));
-        schemas.push((
-            batch,
-            json!({
-                "description": "A batch of items. The response has their results in the same order.",
-                "type": "object",
-                "required": ["batch"],
-                "properties": {"batch": list(&schema_ref(&item_name), 1)},
-                "additionalProperties": false,
-            }),
-        ));
+        schemas.push((batch, batch_schema(&item_name)));
     }
     let Some(body_schema) = &route.response else { return schemas };
     let item_name = (body_schema.name)();
@@ -43,15 +34,7 @@ pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
         let results = format!("{item_name}Results");
         let result = format!("{item_name}Result");
         alternatives.push(schema_ref(&results));
-        schemas.push((
-            results,
-            json!({
-                "description": "The results of a batch, in the order of its items.",
-                "type": "object",
-                "required": ["results"],
-                "properties": {"results": list(&schema_ref(&result), 0)},
-            }),
-        ));
+        schemas.push((results, results_schema(&result)));
         schemas.push((result, json!({
             "description": "The result of one item of a batch, or the problem that it failed with.",
             "anyOf": [schema_ref(&item_name), schema_ref("FailedItem")],
@@ -79,6 +62,27 @@ pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
         ));
     }
     schemas
+}
+
+/// The schema of a request with a batch of the named schema.
+pub(super) fn batch_schema(item_name: &str) -> Value {
+    json!({
+        "description": "A batch of items. The response has their results in the same order.",
+        "type": "object",
+        "required": ["batch"],
+        "properties": {"batch": list(&schema_ref(item_name), 1)},
+        "additionalProperties": false,
+    })
+}
+
+/// The schema of the response to a batch, whose results have the named schema.
+pub(super) fn results_schema(result_name: &str) -> Value {
+    json!({
+        "description": "The results of a batch, in the order of its items.",
+        "type": "object",
+        "required": ["results"],
+        "properties": {"results": list(&schema_ref(result_name), 0)},
+    })
 }
 
 /// The schema name of a request body.

@@ -10,7 +10,7 @@ use super::schemas::Schemas;
 use super::{bodies, limits, links};
 use crate::handlers::authorities::{CRL, PEM};
 use crate::parse::headers::MERGE_PATCH;
-use crate::routes::route::{Parameter, Route};
+use crate::routes::route::{BATCH_SUFFIX, Parameter, Route};
 
 const JSON: &str = "application/json";
 
@@ -104,6 +104,9 @@ fn description(route: &Route) -> String {
     }
     if matches!(route.action, Action::CreateCa | Action::RollOverCa) {
         lines.push("With `link`, also needs `import_key` on the CA's key.".into());
+    }
+    if route.has_batches() {
+        lines.push(format!("You can also send a batch to this path followed by `{BATCH_SUFFIX}`."));
     }
     if route.request.is_some() {
         lines.push(format!("The body must not exceed {} MiB.", route.body_max >> 20));

@@ -64,6 +64,10 @@ const NAMESPACED: &[&str] = &[
 /// example, a key named `restore` collides with `/v1/keys/restore`, but must still be reachable.
 pub(crate) const LITERAL_SEGMENTS: [(&str, &str); 2] = [("name", "restore"), ("policy", "test")];
 
+/// Ends the second path of a route that takes batches. OpenAPI allows one operation for each path
+/// and method, so a generated client can have a typed method for batches only at another path.
+pub(crate) const BATCH_SUFFIX: &str = "/batch";
+
 /// The method, path, action and body types of one API operation.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
@@ -250,6 +254,10 @@ impl Route {
             && !self.path.contains("/grants"))
             || self.path.starts_with("/v1/namespaces/")
             || is_one.iter().any(|end| self.path.ends_with(end))
+    }
+
+    pub(crate) fn has_batches(&self) -> bool {
+        self.request.is_some_and(|body| body.batch == Batch::Items)
     }
 
     /// The route's path under `/v1/namespaces/{ns}`, if it has one.

@@ -21,7 +21,7 @@ use crate::parse::request::RestRequest;
 use crate::problem::{ApiError, Problem};
 use crate::response::json::HandlerResult;
 use crate::response::reply::StreamedReply;
-use crate::routes::route::{LITERAL_SEGMENTS, Route};
+use crate::routes::route::{BATCH_SUFFIX, LITERAL_SEGMENTS, Route};
 
 /// The route descriptions, together with the router that serves them.
 pub(crate) struct RouteTable<N> {
@@ -127,6 +127,9 @@ where
             // slashes. OpenAPI paths have no wildcard syntax, so add axum's wildcard only here.
             let pattern = path.replace("{tile}", "{*tile}").replace("{alias}", "{*alias}");
             self.router = self.router.route(&pattern, serve.clone());
+            if route.has_batches() {
+                self.router = self.router.route(&format!("{path}{BATCH_SUFFIX}"), serve.clone());
+            }
             for (name, end) in LITERAL_SEGMENTS {
                 if let Some(rest) = path.strip_suffix(&format!("{{{name}}}")) {
                     self.router = self.router.route(&format!("{rest}{end}"), serve.clone());
