@@ -1,9 +1,14 @@
 //! The result of a cryptographic operation, withheld until its audit record is committed.
 
+use std::collections::BTreeMap;
+
 use model::VersionUse;
 use model_types::{KeyId, Version};
 
 use crate::Error;
+
+/// Most batches use few key versions, which are found fastest without an index.
+const UNINDEXED_VERSIONS: usize = 8;
 
 /// The per-item results of a cryptographic operation, with usage counts for its audit record. Only
 /// `CryptoOperations::perform` can take the results out.
@@ -12,13 +17,20 @@ pub struct PendingResult<T> {
     pub(crate) items: Vec<Result<T, Error>>,
     /// Usage counts for each key version, in the order in which the batch first used them.
     pub(crate) versions: Vec<VersionUse>,
+    /// The positions in `versions` after the first `UNINDEXED_VERSIONS`.
+    positions: BTreeMap<(KeyId, Version), usize>,
     /// What the audit record says about the result, in plain text.
     pub details: Vec<(String, String)>,
 }
 
 impl<T> PendingResult<T> {
     pub fn with_capacity(items: usize) -> Self {
-        Self { items: Vec::with_capacity(items), versions: Vec::new(), details: Vec::new() }
+        Self {
+            items: Vec::with_capacity(items),
+            versions: Vec::new(),
+            positions: BTreeMap::new(),
+            details: Vec::new(),
+        }
     }
 
     /// Adds the result of one batch item. `from` is the key version that decrypted or verified the
@@ -31,19 +43,8 @@ impl<T> PendingResult<T> {
         bytes: usize,
     ) {
         let bytes = result.as_ref().map_or(0, |_| u32::try_from(bytes).unwrap_or(u32::MAX));
-        for id @ (key, version) in from.filter(|_| from != to).into_iter().chain(to) {
-            let used = match self.versions.iter().position(|used| (used.key, used.version) == id) {
-                Some(at) => &mut self.versions[at],
-                None => self.versions.push_mut(VersionUse {
-                    key,
-                    version,
-                    items: 0,
-                    failed: 0,
-                    protected: 0,
-                    bytes: 0,
-                    protected_bytes: 0,
-                }),
-            };
+        for id in from.filter(|_| from != to).into_iter().chain(to) {
+            let used = self.version_use(id);
             used.items += 1;
             used.failed += u16::from(result.is_err());
             used.bytes = used.bytes.saturating_add(bytes);
@@ -53,5 +54,25 @@ impl<T> PendingResult<T> {
             }
         }
         self.items.push(result);
+    }
+
+    fn version_use(&mut self, id @ (key, version): (KeyId, Version)) -> &mut VersionUse {
+        let mut unindexed = self.versions.iter().take(UNINDEXED_VERSIONS);
+        let position = unindexed.position(|used| (used.key, used.version) == id);
+        if let Some(position) = position.or_else(|| self.positions.get(&id).copied()) {
+            return &mut self.versions[position];
+        }
+        if self.versions.len() >= UNINDEXED_VERSIONS {
+            self.positions.insert(id, self.versions.len());
+        }
+        self.versions.push_mut(VersionUse {
+            key,
+            version,
+            items: 0,
+            failed: 0,
+            protected: 0,
+            bytes: 0,
+            protected_bytes: 0,
+        })
     }
 }

@@ -392,7 +392,7 @@ fn record_outcome<T>(
 ) -> Result<(), Error> {
     let error = match pending {
         Err(error) => Some(&*error),
-        Ok(PendingResult { items, versions, details }) => {
+        Ok(PendingResult { items, versions, details, .. }) => {
             entry.attribution.details.append(details);
             entry.versions = std::mem::take(versions);
             let failed = items.iter().filter(|item| item.is_err()).count();
