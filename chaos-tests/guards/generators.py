@@ -204,7 +204,7 @@ NATIVE = {
     "decrypt_any": [("plain", lambda _, k: {"ciphertext": k.ciphertext})],
     "reencrypt": [("plain", lambda _, k: {"ciphertext": k.ciphertext})],
     "unwrap": [("rsa", lambda _, k: {"wrapped": k.ciphertext})],
-    "wrap": [("wrapping", {"key_material": DATA}), ("wrapping", lambda w, _: {"key": w.key("imported").name})],
+    "wrap": each(["wrapping", "public"], {"key_material": DATA}, lambda w, _: {"key": w.key("imported").name}),
     "raw_encrypt": each(
         ["kmip"],
         {"mode": "gcm", "plaintext": DATA},

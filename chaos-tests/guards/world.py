@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ed25519, padding
+from cryptography.hazmat.primitives.asymmetric import ed25519, padding, rsa
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 import acme
@@ -29,7 +29,14 @@ ROOT_TOKEN = os.environ["STRONGROOM_TOKEN"]
 # `tests/e2e/guards.rs` prepares the signing token, and lets only the namespace of this name use it.
 SIGNING_DEVICE = "guards"
 UNLINKED_OBJECTS = itertools.count()
+# The import key of a cloud, whose public key the cluster wraps under.
+CLOUD_KEY = rsa.generate_private_key(65537, 2048)
 ALGORITHMS = {
+    "public": {
+        "public_key": CLOUD_KEY.public_key()
+        .public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+        .decode()
+    },
     "rsa": {"algorithm": "rsa-2048", "purpose": "encrypt_decrypt"},
     "signing": {"algorithm": "ecdsa-p256"},
     "hmac": {"algorithm": "hmac-sha256"},

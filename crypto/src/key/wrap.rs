@@ -41,6 +41,8 @@ impl Key {
             seal::open(self, info, wrapped)
         } else if scheme == Scheme::RsaAesKwp {
             self.unwrap_rsa_aes(HashFunction::Sha256, wrapped).ok_or(CryptographicFailure)
+        } else if scheme == Scheme::RsaAesKwpSha1 {
+            self.unwrap_rsa_aes(HashFunction::Sha1, wrapped).ok_or(CryptographicFailure)
         } else {
             self.decrypt_oaep(scheme, wrapped)
         }
@@ -63,13 +65,14 @@ impl PublicKey {
         info: &[u8],
         material: &SecretBytes,
     ) -> Result<Vec<u8>, CryptoError> {
-        let oaep =
-            |secret: &[u8]| rsa::encrypt(self, Scheme::RsaOaepSha256, "the key material", secret);
+        let uses_sha1 = matches!(scheme, Scheme::RsaOaepSha1 | Scheme::RsaAesKwpSha1);
+        let padding = if uses_sha1 { Scheme::RsaOaepSha1 } else { Scheme::RsaOaepSha256 };
+        let oaep = |secret: &[u8]| rsa::encrypt(self, padding, "the key material", secret);
         if !self.algorithm.wrapping_schemes().contains(&scheme) {
             Err(self.unsupported(OPERATION))
         } else if self.algorithm == Algorithm::X25519 {
             material.expose(|material| seal::seal(self.raw(), info, material))
-        } else if scheme == Scheme::RsaAesKwp {
+        } else if matches!(scheme, Scheme::RsaAesKwp | Scheme::RsaAesKwpSha1) {
             let aes = SecretBytes::random(AES_BYTES)?;
             Ok([aes.expose(oaep)?, symmetric::wrap(&aes, material)?].concat())
         } else {

@@ -167,7 +167,7 @@ impl KeyUse {
         let encrypts = matches!(purpose, Purpose::EncryptDecrypt | Purpose::SignAndEncrypt);
         let is_rsa = matches!(algorithm.family(), Family::Rsa);
         match self {
-            Self::Encrypt if matches!(purpose, Purpose::PublicOnly) => is_rsa,
+            Self::Encrypt | Self::Wrap if matches!(purpose, Purpose::PublicOnly) => is_rsa,
             Self::Verify if matches!(purpose, Purpose::PublicOnly) => true,
             Self::Encrypt | Self::Decrypt => encrypts,
             Self::MakeDataKey => encrypts && !is_rsa,

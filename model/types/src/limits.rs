@@ -72,6 +72,10 @@ pub const TOKEN_OBJECT_MAX: usize = 256;
 pub const BACKUP_FILE_NAME_MAX: usize = 255;
 /// The maximum length in bytes of the reason why a restore drill failed.
 pub const DRILL_FAILURE_MAX: usize = 256;
+/// The most bytes in the identifier of a key in Azure Key Vault.
+pub const AZURE_KID_MAX: usize = 1_024;
+/// How long a machine's secret is valid if the request does not say.
+pub const MACHINE_SECRET_TTL_DEFAULT: crate::Span = crate::Span::from_hours(24);
 /// The maximum length in bytes of the destination, the endpoint and each recipient in a drill's record.
 pub const DRILL_TARGET_TEXT_MAX: usize = 1024;
 /// The maximum number of audit sinks.

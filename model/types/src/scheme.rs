@@ -31,6 +31,8 @@ words! {
         RsaAesKwp = "rsa-aes-kwp",
         /// RFC 9180, base mode: X25519, HKDF-SHA256, AES-256-GCM.
         HpkeX25519 = "hpke-x25519",
+        /// Like `rsa-aes-kwp`, but with `rsa-oaep-sha1`, which Azure Key Vault requires.
+        RsaAesKwpSha1 = "rsa-aes-kwp-sha1",
     }
 }
 
@@ -214,6 +216,7 @@ impl Scheme {
             | Self::RsaOaepSha512
             | Self::AesKwp
             | Self::RsaAesKwp
+            | Self::RsaAesKwpSha1
             | Self::HpkeX25519 => None,
         }
     }
@@ -264,7 +267,12 @@ impl Algorithm {
     pub const fn wrapping_schemes(self) -> &'static [Scheme] {
         match self.family() {
             Family::KeyWrap => &[Scheme::AesKwp],
-            Family::Rsa => &[Scheme::RsaOaepSha256, Scheme::RsaAesKwp],
+            Family::Rsa => &[
+                Scheme::RsaOaepSha256,
+                Scheme::RsaAesKwp,
+                Scheme::RsaOaepSha1,
+                Scheme::RsaAesKwpSha1,
+            ],
             Family::Ecdh if matches!(self, Self::X25519) => &[Scheme::HpkeX25519],
             Family::Aead
             | Family::Hmac

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use identity::CredentialError;
 use model::{
-    ApprovalSubject, Issuer, IssuerBody, Key, KeyVersion, Principal, ReadSet, ReadSetEntry, Record,
-    Records, StateReadError, view,
+    ApprovalSubject, ApprovalTarget, Issuer, IssuerBody, Key, KeyVersion, Principal, ReadSet,
+    ReadSetEntry, Record, Records, StateReadError, view,
 };
 use model_types::{AuthMethod, KeyId, KeyName, Namespace, Right, Roles, Scope, Time, Version};
 use policy::{AttributeSet, Context, Verdict};
@@ -62,6 +62,8 @@ struct CheckResults {
     evaluated: u32,
     /// The granted permissions that an approval rule can cover.
     guarded: Vec<(String, Scope)>,
+    /// Further keys that must not change between the request for an approval and its execution.
+    approval_targets: Vec<ApprovalTarget>,
     /// Whether a policy or an ownership restriction applies, and so could forbid one of the
     /// request's effects. If not, the effects are computed only for approval rules.
     has_effect_guards: bool,
@@ -441,6 +443,16 @@ impl<'a> AuthorizationContext<'a> {
 
     pub(crate) fn has_effect_guards(&self) -> bool {
         self.checks.borrow().has_effect_guards
+    }
+
+    /// Makes an approval of this cryptographic operation void if `key` is changed or replaced.
+    pub fn add_approval_target(&self, key: &Key) {
+        let target = ApprovalTarget::Key(key.namespace.clone(), key.name.clone());
+        self.checks.borrow_mut().approval_targets.push(target);
+    }
+
+    pub(crate) fn take_approval_targets(&self) -> Vec<ApprovalTarget> {
+        std::mem::take(&mut self.checks.borrow_mut().approval_targets)
     }
 
     /// What the permission checks so far mean for approval rules.

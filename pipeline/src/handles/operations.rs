@@ -331,7 +331,8 @@ impl CryptoOperations {
             let outcome = outcome.and_then(|()| {
                 let subject = authz.take_approval_subject();
                 if !subject.uses.is_empty() || request.named_approval().is_some() {
-                    authz.require_approval(subject, &[], &requests.shared.tags, progress)?;
+                    let targets = authz.take_approval_targets();
+                    authz.require_approval(subject, &targets, &requests.shared.tags, progress)?;
                 }
                 Ok(())
             });

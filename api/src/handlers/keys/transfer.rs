@@ -1,5 +1,7 @@
 //! Handlers that wrap, import, export, back up and restore key material.
 
+mod azure;
+
 use crypto::SecretBytes;
 use gateway::requests::{
     BackUpKey, ExportKey, ImportKey, MakeImportParameters, MigrateKey, RecoverKey, RestoreKey,
@@ -23,7 +25,11 @@ use crate::routes::route::Parameter;
 
 pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let wire::Wrap { key_material, key, format, scheme } = call.json()?;
+    let wire::Wrap { key_material, key, format, scheme, azure_kid } = call.json()?;
+    let scheme = match &azure_kid {
+        Some(kid) => Some(azure::scheme(kid, scheme)?),
+        None => scheme,
+    };
     let result = match (key_material, key) {
         (Some(material), None) => {
             let item = WrapItem {
@@ -54,8 +60,12 @@ pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) ->
             return Err(ApiError::malformed("expected one of `key_material` and `key`"));
         }
     };
+    let wrapped = match azure_kid {
+        Some(kid) => azure::transfer_blob(&kid, &result.bytes),
+        None => result.bytes,
+    };
     Reply::json(&wire::Wrapped {
-        wrapped: result.bytes.into(),
+        wrapped: wrapped.into(),
         key: result.key,
         version: result.version.0,
     })

@@ -24,6 +24,10 @@ pub struct Wrap {
     /// The wrapping scheme. The default depends on the wrapping key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
+    /// The identifier (`kid`) of the wrapping key in Azure Key Vault. If set, `wrapped` is the content
+    /// of a `.byok` file, and the scheme is `rsa-aes-kwp-sha1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub azure_kid: Option<String>,
 }
 
 /// Wrapped key material.

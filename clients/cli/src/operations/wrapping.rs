@@ -15,7 +15,7 @@ use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Wrap {
-    /// The name of the wrapping key
+    /// The name of the wrapping key, which may be an imported RSA public key
     #[arg(long, short)]
     key: String,
     /// A file with the key material: its bytes, or PKCS#8 in PEM; `-` for stdin
@@ -32,6 +32,9 @@ pub struct Wrap {
     /// The wrapping scheme; the default depends on the wrapping key
     #[arg(long, value_parser = one_of!(Scheme, wraps))]
     scheme: Option<Scheme>,
+    /// Make a `.byok` file for Azure Key Vault, in which the wrapping key has this identifier
+    #[arg(long, value_name = "URL", conflicts_with = "scheme")]
+    azure_kid: Option<String>,
     #[command(flatten)]
     out: OutputOptions,
 }
@@ -58,8 +61,8 @@ pub struct Unwrap {
 }
 
 pub(crate) async fn wrap(wrap: Wrap, global: &GlobalOptions) -> Result<(), CliError> {
-    let Wrap { key, input, written, export, form, scheme, out } = wrap;
-    let mut body = wire::Wrap { key_material: None, key: export, format: form, scheme };
+    let Wrap { key, input, written, export, form, scheme, azure_kid, out } = wrap;
+    let mut body = wire::Wrap { key_material: None, key: export, format: form, scheme, azure_kid };
     if body.key.is_none() {
         let InputMaterial { bytes, format } = written.read(&input)?;
         (body.key_material, body.format) = (Some(bytes), form.or(format));

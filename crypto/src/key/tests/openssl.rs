@@ -140,11 +140,15 @@ fn oaep_with_a_label_and_another_mask_hash_interoperates_with_openssl() {
 fn rsa_aes_kwp_is_an_oaep_block_and_then_rfc_5649() {
     let key = key(Algorithm::Rsa2048);
     let material = [7; 100];
-    let ours = key.wrap(Scheme::RsaAesKwp, b"", &bytes(&material)).unwrap();
-    let aes = oaep(key, Scheme::RsaOaepSha256, "-decrypt", &ours[..256]);
-    let wrap = format!("enc -id-aes256-wrap-pad -iv A65959A6 -K {}", hex::encode(&aes));
-    let wrapped = openssl(&wrap, &material);
-    assert_eq!(wrapped, ours[256..]);
-    let theirs = [oaep(key, Scheme::RsaOaepSha256, "-encrypt", &aes), wrapped].concat();
-    assert_eq!(plain(&key.unwrap(Scheme::RsaAesKwp, b"", &theirs).unwrap()), material);
+    for (scheme, padding) in
+        [(Scheme::RsaAesKwp, Scheme::RsaOaepSha256), (Scheme::RsaAesKwpSha1, Scheme::RsaOaepSha1)]
+    {
+        let ours = key.wrap(scheme, b"", &bytes(&material)).unwrap();
+        let aes = oaep(key, padding, "-decrypt", &ours[..256]);
+        let wrap = format!("enc -id-aes256-wrap-pad -iv A65959A6 -K {}", hex::encode(&aes));
+        let wrapped = openssl(&wrap, &material);
+        assert_eq!(wrapped, ours[256..]);
+        let theirs = [oaep(key, padding, "-encrypt", &aes), wrapped].concat();
+        assert_eq!(plain(&key.unwrap(scheme, b"", &theirs).unwrap()), material);
+    }
 }

@@ -133,7 +133,7 @@ fn wrapping_round_trips_and_detects_tampering() {
             for length in [1, 8, 9, 32, 190, 2400] {
                 let material = SecretBytes::random(length).unwrap();
                 let wrapped = key.wrap(scheme, b"info", &material);
-                if scheme == Scheme::RsaOaepSha256 && length == 2400 {
+                if matches!(scheme, Scheme::RsaOaepSha256 | Scheme::RsaOaepSha1) && length == 2400 {
                     assert!(matches!(wrapped, Err(CryptoError::TooLong { got: 2400, .. })));
                     continue;
                 }

@@ -3,7 +3,7 @@
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::limits::KEY_MATERIAL_MAX;
-use model_types::{Family, KeyUse, Scheme, Version};
+use model_types::{Family, KeyUse, Purpose, Scheme, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,12 @@ impl OperationItem for WrapItem {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        let wrapped = key.wrap(scheme_of(&usable.key, self.scheme)?, &[], &self.material);
+        let scheme = scheme_of(&usable.key, self.scheme)?;
+        let wrapped = if usable.key.purpose == Purpose::PublicOnly {
+            usable.public()?.wrap(scheme, &[], &self.material)
+        } else {
+            key.wrap(scheme, &[], &self.material)
+        };
         wrapped.map(OperationOutput::public).map_err(check::crypto_error)
     }
 }
