@@ -2,8 +2,8 @@
 
 use gateway::requests::{DeleteOpenidKey, ListOpenidKeys, PutOpenidKey, Sign};
 use gateway::{Dispatcher, Services, SignItem, Signable};
-use model_types::{KeyId, Namespace, Scheme};
-use serde_json::Value;
+use model_types::{KeyId, Namespace, Scheme, Version};
+use serde_json::{Map, Value};
 
 use crate::handlers::keys::encryption::check_size;
 use crate::parse::request::RestRequest;
@@ -15,23 +15,47 @@ use crate::response::reply::Reply;
 pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// In base64, longer claims would exceed the message that `verify` accepts.
 const CLAIMS_BYTES_MAX: usize = wire::PLAINTEXT_MAX / 4 * 3;
+const RESERVED_HEADERS: [&str; 3] = ["alg", "kid", "b64"];
 
 pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let body: wire::SignJwt = call.json()?;
+    let mut body: wire::SignJwt = call.json()?;
+    let headers = header_members(std::mem::take(&mut body.headers))?;
+    let version = body.version.map(Version);
+    let issuer_url = dispatcher.issuer_url().filter(|_| !body.omit_issuer);
     let mut claims = body.into_claims(wire::Time::now()).map_err(|reason| {
         ApiError::from(pipeline::Error::invalid_field("claims", reason.to_string()))
     })?;
-    if let Some(url) = dispatcher.issuer_url() {
+    if let Some(url) = issuer_url {
         let namespace = Some(&call.request.namespace).filter(|name| **name != Namespace::DEFAULT);
         claims.entry("iss").or_insert_with(|| issuer(url, namespace).into());
     }
     let claims = Value::from(claims).to_string().into_bytes();
-    check_size("", "claims", claims.len(), CLAIMS_BYTES_MAX)?;
-    let items = vec![SignItem::for_jws(Signable::JwtClaims(claims))];
+    let header_bytes = headers.as_ref().map_or(0, String::len);
+    check_size("", "headers", header_bytes, CLAIMS_BYTES_MAX)?;
+    check_size("", "claims", claims.len(), CLAIMS_BYTES_MAX - header_bytes)?;
+    let jwt = match headers {
+        Some(headers) => Signable::JwtWithHeaders { headers, claims },
+        None => Signable::JwtClaims(claims),
+    };
+    let items = vec![SignItem { version, ..SignItem::for_jws(jwt) }];
     let signed = dispatcher.dispatch(&call.request, &Sign { name, items }).await?.remove(0)?;
     let jwt = String::from_utf8_lossy(&signed.bytes).into_owned();
     Reply::json(&wire::SignedJwt { jwt, version: signed.version.0 })
+}
+
+/// Returns the caller's header fields and `typ` as JSON without braces, or `None` if there are none.
+fn header_members(mut headers: Map<String, Value>) -> Result<Option<String>, ApiError> {
+    if let Some(name) = RESERVED_HEADERS.iter().find(|name| headers.contains_key(**name)) {
+        let message = format!("`headers` must not have `{name}`, which the cluster decides");
+        return Err(pipeline::Error::invalid_field("headers", message).into());
+    }
+    if headers.is_empty() {
+        return Ok(None);
+    }
+    headers.entry("typ").or_insert_with(|| "JWT".into());
+    let object = Value::from(headers).to_string();
+    Ok(Some(object[1..object.len() - 1].to_owned()))
 }
 
 pub(crate) async fn discovery(

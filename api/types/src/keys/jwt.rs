@@ -7,7 +7,7 @@ use crate::{Span, Time};
 
 const DEFAULT_TTL_SECONDS: u64 = 3_600;
 
-/// Claims to sign with a key's primary version.
+/// The claims of a JWT to sign.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -19,6 +19,20 @@ pub struct SignJwt {
     /// Sets `exp` this far from now. The default is the `exp` of the claims, or else one hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
+    /// The key version that signs. The default is the primary version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// More header fields, such as `typ`. They must not include `alg`, `kid` or `b64`.
+    #[cfg_attr(feature = "openapi", schema(value_type = std::collections::BTreeMap<String, Value>, required = false))]
+    #[serde(
+        default,
+        deserialize_with = "crate::distinct::object",
+        skip_serializing_if = "Map::is_empty"
+    )]
+    pub headers: Map<String, Value>,
+    /// Does not add the node's issuer URL as the default `iss`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omit_issuer: bool,
 }
 
 /// A signed JWT.
@@ -54,7 +68,7 @@ impl SignJwt {
     /// Returns the claims with `iat` and `exp`. Fails if a registered claim has a type that verifiers
     /// reject (RFC 7519, section 4.1).
     pub fn into_claims(self, now: Time) -> Result<Map<String, Value>, InvalidClaims> {
-        let Self { mut claims, ttl } = self;
+        let Self { mut claims, ttl, .. } = self;
         for (name, value) in &claims {
             let is_string_list =
                 || value.as_array().is_some_and(|all| all.iter().all(Value::is_string));

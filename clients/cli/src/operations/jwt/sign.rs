@@ -38,7 +38,8 @@ pub struct Sign {
 
 impl Sign {
     pub(super) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
-        let body = SignJwt { claims: read_claims(&self.claims)?, ttl: self.ttl };
+        let body =
+            SignJwt { claims: read_claims(&self.claims)?, ttl: self.ttl, ..SignJwt::default() };
         let mut claims = body.clone().into_claims(Time::now()).map_err(CliError::local)?;
         let client = global.client()?;
         let has_options = self.version.is_some() || self.typ != DEFAULT_TYPE;

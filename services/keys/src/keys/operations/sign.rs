@@ -24,6 +24,22 @@ pub enum Signable {
     DigestInfo(Vec<u8>),
     /// The claims of a JWT in JSON. The result is the whole token, whose header names the version.
     JwtClaims(Vec<u8>),
+    /// Like `JwtClaims`, with the header's members besides `alg` and `kid`, in JSON without braces.
+    JwtWithHeaders {
+        headers: String,
+        claims: Vec<u8>,
+    },
+}
+
+impl Signable {
+    /// For a JWT, returns its further header members and its claims.
+    fn jwt(&self) -> Option<(&str, &[u8])> {
+        match self {
+            Self::JwtClaims(claims) => Some((r#""typ":"JWT""#, claims)),
+            Self::JwtWithHeaders { headers, claims } => Some((headers, claims)),
+            Self::Message(_) | Self::Digest(_) | Self::DigestInfo(_) => None,
+        }
+    }
 }
 
 /// One message or digest to sign, with the signature options.
@@ -71,9 +87,9 @@ impl SignItem {
 
     fn signed(&self) -> SigningInput<'_> {
         match &self.what {
-            Signable::Message(message) | Signable::JwtClaims(message) => {
-                SigningInput::Message(message)
-            }
+            Signable::Message(message)
+            | Signable::JwtClaims(message)
+            | Signable::JwtWithHeaders { claims: message, .. } => SigningInput::Message(message),
             Signable::Digest(digest) | Signable::DigestInfo(digest) => SigningInput::Digest(digest),
         }
     }
@@ -105,9 +121,12 @@ impl SignItem {
             (Signable::DigestInfo(encoded), _) => (None, encoded.clone()),
             (_, None) => return Ok(None),
             (Signable::Digest(digest), hash) => (hash, digest.clone()),
-            (Signable::Message(message) | Signable::JwtClaims(message), Some(hash)) => {
-                (Some(hash), crypto::evp::digest(hash, message).map_err(check::crypto_error)?)
-            }
+            (
+                Signable::Message(message)
+                | Signable::JwtClaims(message)
+                | Signable::JwtWithHeaders { claims: message, .. },
+                Some(hash),
+            ) => (Some(hash), crypto::evp::digest(hash, message).map_err(check::crypto_error)?),
         };
         Ok(Some(operation(DigestInput {
             digest: &digest,
@@ -155,7 +174,8 @@ impl OperationItem for SignItem {
         let (Signable::Message(bytes)
         | Signable::Digest(bytes)
         | Signable::DigestInfo(bytes)
-        | Signable::JwtClaims(bytes)) = &self.what;
+        | Signable::JwtClaims(bytes)
+        | Signable::JwtWithHeaders { claims: bytes, .. }) = &self.what;
         bytes.len()
     }
 
@@ -173,13 +193,16 @@ impl OperationItem for SignItem {
             {
                 return Err(Error::UnsupportedForKey(format!("{scheme} needs a hash function")));
             }
-            (Signable::JwtClaims(_), _) if key.traits.is_derived() => {
+            (Signable::JwtClaims(_) | Signable::JwtWithHeaders { .. }, _)
+                if key.traits.is_derived() =>
+            {
                 return Err(Error::UnsupportedForKey("a derived key cannot sign a JWT".into()));
             }
             (
                 Signable::Message(message)
                 | Signable::DigestInfo(message)
-                | Signable::JwtClaims(message),
+                | Signable::JwtClaims(message)
+                | Signable::JwtWithHeaders { claims: message, .. },
                 _,
             ) => {
                 check::length("message", message.len(), MESSAGE_MAX)?;
@@ -216,8 +239,8 @@ impl OperationItem for SignItem {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        if let Signable::JwtClaims(claims) = &self.what {
-            let (item, input) = jwt_input(claims, usable)?;
+        if let Some((headers, claims)) = self.what.jwt() {
+            let (item, input) = jwt_input(headers, claims, usable)?;
             return Ok(jwt_output(&input, item.run(usable, key)?));
         }
         let (scheme, encoding) = self.scheme_and_encoding(&usable.key)?;
@@ -240,10 +263,8 @@ impl OperationItem for SignItem {
     }
 
     fn run_linked(&self, usable: &UsableVersion) -> Result<LinkedStep, Error> {
-        let jwt = match &self.what {
-            Signable::JwtClaims(claims) => Some(jwt_input(claims, usable)?),
-            Signable::Message(_) | Signable::Digest(_) | Signable::DigestInfo(_) => None,
-        };
+        let jwt = self.what.jwt().map(|(headers, claims)| jwt_input(headers, claims, usable));
+        let jwt = jwt.transpose()?;
         let item = jwt.as_ref().map_or(self, |(item, _)| item);
         let (scheme, encoding) = item.scheme_and_encoding(&usable.key)?;
         item.check_sha1(&usable.key)?;
@@ -264,13 +285,16 @@ impl OperationItem for SignItem {
 }
 
 /// Returns the item that signs a JWT, and the JWT's header and claims.
-fn jwt_input(claims: &[u8], usable: &UsableVersion) -> Result<(SignItem, String), Error> {
+fn jwt_input(
+    headers: &str,
+    claims: &[u8],
+    usable: &UsableVersion,
+) -> Result<(SignItem, String), Error> {
     let UsableVersion { key: stored, version, .. } = usable;
     let algorithm = Scheme::jws_name(stored.algorithm, stored.jws_scheme())
         .ok_or_else(|| Error::UnsupportedForKey("the key has no JWS algorithm".into()))?;
     // A key's name has no character that JSON escapes.
-    let header =
-        format!(r#"{{"alg":"{algorithm}","kid":"{}:{version}","typ":"JWT"}}"#, stored.name);
+    let header = format!(r#"{{"alg":"{algorithm}","kid":"{}:{version}",{headers}}}"#, stored.name);
     let input = [header.as_bytes(), claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     Ok((SignItem::for_jws(Signable::Message(input.clone().into_bytes())), input))
 }
