@@ -5,12 +5,13 @@ pub(crate) mod precondition;
 pub(crate) mod progress;
 pub(crate) mod resolved_key;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::{Attribution, Idempotency};
 use model_types::{
-    Action, Algorithm, AwsAction, AwsCaller, Export, KeyName, Lineage, Namespace, NodeId,
-    OperationId, Purpose, Revision, Right, Roles, Scope, ScopeLevel,
+    Action, Algorithm, AwsAction, AwsCaller, Export, KeyName, Label, Lineage, Namespace,
+    NewKeyContext, NodeId, OperationId, Purpose, Revision, Right, Roles, Scope, ScopeLevel,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -26,6 +27,9 @@ pub struct RequestAttributes {
     pub place: RequestTarget,
     /// The algorithm, purpose and export setting of the key that the request creates.
     pub making: Option<(Algorithm, Purpose, Export)>,
+    /// The name and labels of that key. The service sets them before it authorizes the request.
+    #[serde(skip)]
+    pub new_key: Option<Box<NewKeyContext>>,
     /// The roles that the request grants.
     pub giving: Roles,
     /// Whether the response will be free of plaintext secrets, because the request asks for them to
@@ -203,6 +207,11 @@ impl RequestContext {
             None if self.action.is_acme() => scope(Right::SignCertificate),
             None => Scope::Cluster,
         }
+    }
+
+    /// Lets policies read the name and labels of the key that this request creates.
+    pub fn describe_new_key(&mut self, name: &str, labels: &BTreeMap<Label, Label>) {
+        self.attributes.new_key = Some(Box::new(NewKeyContext::new(name, labels)));
     }
 
     /// Marks the request for a retry, because its change was built from outdated data such as an

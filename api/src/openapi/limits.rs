@@ -98,7 +98,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
 /// The constraints on one field of a request.
 pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
-        ("CreateKey" | "RestoreKey", "name")
+        ("CreateKey" | "RestoreKey" | "NewKeyContext", "name")
         | ("Reencrypt", "to_key")
         | ("Wrap" | "PutAlias", "key") => key_name(),
         ("CreateKey" | "UpdateKey" | "LinkKey", "description") => {
@@ -325,6 +325,7 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("WhoCould", "action") => json!({"enum": Right::on_keys().collect::<Vec<_>>()}),
         ("Explain" | "WhoCan" | "WhoCould" | "CertifyDestruction", "key") => key_name(),
         ("Explain", "groups") => json!({"maxItems": GROUPS_MAX}),
+        ("NewKeyContext", "labels") => list(LABELS_MAX, line(2, 2 * LABEL_MAX + 1)),
         ("CallContext", "source") => json!({"pattern": "^[0-9A-Fa-f:.]+$"}),
         ("CallContext", "aad") | ("CheckCredential", _) | ("PutIssuer", "roots_pem" | "ca_pem") => {
             json!({"maxLength": wire::BODY_MAX})

@@ -50,6 +50,16 @@ async fn approvals_and_evidence_know_every_source_of_access() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rule_on_new_keys_holds_in_every_protocol() {
+    pytest_with_token("test_new_keys.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_to_a_cloud_is_readable_and_guarded() {
+    pytest_without_token("test_cloud_export.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_before_use_holds_in_every_protocol() {
     let token = signing_token();
     let mut cluster =

@@ -41,6 +41,7 @@ impl ServiceRequest for CreateUnnamedKey {
     ) -> Result<Self::Response, Error> {
         let ((id, name), mut validated) = (services.keys.new_key_id()?, None);
         if let Some(policy) = &self.policy {
+            context.describe_new_key(&name, &BTreeMap::new());
             services.requests.authorize::<ChangeKeys>(context).await?.spend();
             let scope = Scope::Key(context.namespace.clone(), name.clone());
             validated =

@@ -20,6 +20,7 @@ pub mod limits;
 mod long_wait;
 mod names;
 mod network;
+mod new_key_context;
 mod node_label;
 mod retention;
 mod salt_length;
@@ -62,6 +63,7 @@ pub use names::{
     is_alias_name,
 };
 pub use network::{Network, NetworkError};
+pub use new_key_context::NewKeyContext;
 pub use node_label::NodeLabel;
 pub use retention::Retention;
 pub use salt_length::SaltLength;

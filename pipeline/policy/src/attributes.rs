@@ -25,6 +25,7 @@ impl AttributeSet {
     pub const EXPORT: Self = Self(1 << 11);
     pub const ROLES: Self = Self(1 << 12);
     pub const AWS: Self = Self(1 << 16);
+    pub const KEY: Self = Self(1 << 17);
 
     // Cedar policies can read a request's AAD as text, as name-value pairs or as a hash. Each form
     // has its own flag, so that only the forms that are read get computed.
@@ -33,7 +34,7 @@ impl AttributeSet {
     pub(crate) const AAD_SHA256: Self = Self(1 << 15);
     pub(crate) const WHOLE_CONTEXT: Self = Self(!Self::PRINCIPAL.0);
 
-    const NAMES: [(Self, &'static str); 13] = [
+    const NAMES: [(Self, &'static str); 14] = [
         (Self::METHOD, "method"),
         (Self::MFA, "mfa"),
         (Self::SOURCE, "source"),
@@ -47,6 +48,7 @@ impl AttributeSet {
         (Self::EXPORT, "export"),
         (Self::ROLES, "roles"),
         (Self::AWS, "aws"),
+        (Self::KEY, "key"),
     ];
 
     /// Whether this set includes every attribute in `other`.

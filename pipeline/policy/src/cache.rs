@@ -1,8 +1,8 @@
 //! The cache of policy evaluation results.
 //!
 //! Entries are never invalidated: each cache key includes every input, or a revision that changes
-//! with that input. Roles are not cached. Statements that read the AAD are evaluated every time,
-//! because it differs between requests.
+//! with that input. Roles are not cached. Statements that read the AAD or a new key's name are
+//! evaluated every time, because those differ between requests.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -83,8 +83,8 @@ impl VerdictCache {
         }
         let plan_length = key.length;
         // These attributes differ from one request to the next, so their results are not cached.
-        let is_uncached =
-            |item: &Statement| item.mentions().intersects(AttributeSet::AAD | AttributeSet::AWS);
+        let varying = AttributeSet::AAD | AttributeSet::AWS | AttributeSet::KEY;
+        let is_uncached = |item: &Statement| item.mentions().intersects(varying);
         let plan = self.plans.get(key.as_bytes()).unwrap_or_else(|| {
             let cached = Slice::new(query, |item| !is_uncached(item)).needs;
             let uncached = Slice::new(query, is_uncached);

@@ -9,7 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use cedar_policy_core::ast::{self, ExtensionFunction, Value};
 use cedar_policy_core::extensions::Extensions;
 use model_types::{
-    Algorithm, AwsAction, AwsCaller, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time,
+    Algorithm, AwsAction, AwsCaller, Export, NewKeyContext, Purpose, Right, RightGroup, Roles,
+    ScopeLevel, Time,
 };
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
@@ -37,6 +38,8 @@ pub struct Context<'a> {
     /// The properties of the key that `create_key` would create. Policies see `None` as three empty
     /// strings.
     pub new_key: Option<(Algorithm, Purpose, Export)>,
+    /// The name and labels of that key, also for `restore_key`. Policies see `None` as an empty name.
+    pub key: Option<&'a NewKeyContext>,
     pub granted_roles: Roles,
     /// The AWS action to look up in the key's AWS policy, if several actions share the request's
     /// permission. For example, `DescribeKey` and `GetKeyPolicy` both need `show_key`. Cedar
@@ -113,6 +116,12 @@ impl Context<'_> {
         });
         put(AttributeSet::PURPOSE, "purpose", &|| new_key.map_or("", |key| key.1.as_str()).into());
         put(AttributeSet::EXPORT, "export", &|| new_key.map_or("", |key| key.2.as_str()).into());
+        put(AttributeSet::KEY, "key", &|| {
+            let name = self.key.map_or("", |key| &key.name);
+            let labels = self.key.into_iter().flat_map(|key| &key.labels);
+            let labels = Value::set(labels.map(|label| label.as_str().into()), None);
+            Value::record([("name", name.into()), ("labels", labels)], None)
+        });
         put(AttributeSet::ROLES, "roles", &|| {
             Value::set(self.granted_roles.iter().map(|role| role.as_str().into()), None)
         });
@@ -131,7 +140,8 @@ fn undefined_attributes(right: Right) -> AttributeSet {
         | AttributeSet::AAD_PAIRS
         | AttributeSet::AAD_SHA256;
     let key_use = aad | AttributeSet::VERSION | AttributeSet::SEALED | AttributeSet::AWS;
-    let new_key = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
+    let kind = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
+    let new_key = kind | AttributeSet::KEY;
     let granting = [
         CreateAccessKey,
         CreateToken,
@@ -147,6 +157,8 @@ fn undefined_attributes(right: Right) -> AttributeSet {
         new_key | AttributeSet::ROLES
     } else if right == Right::CreateKey {
         key_use | AttributeSet::ROLES
+    } else if right == Right::RestoreKey {
+        key_use | kind | AttributeSet::ROLES
     } else if granting.contains(&right) {
         key_use | new_key
     } else {

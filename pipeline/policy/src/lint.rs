@@ -6,6 +6,7 @@
 
 mod coverage;
 mod expression;
+mod new_key;
 mod references;
 mod time_of_day;
 mod values;
@@ -39,6 +40,7 @@ pub fn lint(policy: &Policy) -> LintReport {
                 warnings.extend(values::check(policy.scope(), &term));
                 report.references.extend(references::in_condition(&term));
             }
+            warnings.extend(new_key::check(statement));
             if warnings.is_empty() && is_always_false(statement) {
                 let message = "this statement never applies: its conditions are always false";
                 warnings.push(PolicyDiagnostic::new(start(statement.cedar.loc()), message));

@@ -7,6 +7,7 @@ mod admit;
 mod approval;
 mod effects;
 mod grants;
+mod new_key;
 
 pub use approval::{ApprovalTally, approval_not_found};
 
@@ -24,6 +25,7 @@ use model_types::{AuthMethod, KeyId, KeyName, Namespace, Right, Roles, Scope, Ti
 use policy::{AttributeSet, Context, Verdict};
 
 use self::grants::GrantSearch;
+use self::new_key::may_permit_some_key;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck, auth_method};
 use crate::authn::caller::issued_subject;
 use crate::authn::caller::{Caller, subject};
@@ -186,6 +188,7 @@ impl<'a> AuthorizationContext<'a> {
             is_forwarded: origin.is_forwarded,
             is_sealed: attributes.is_sealed,
             new_key: attributes.making,
+            key: attributes.new_key.as_deref(),
             granted_roles: attributes.giving,
             aws_action: self.request.aws_action(),
             aws_caller: attributes.aws_caller.as_deref(),
@@ -239,6 +242,7 @@ impl<'a> AuthorizationContext<'a> {
         for caller in self.caller.with_ancestors() {
             let verdict = self.verdict(resource, caller, right, context);
             if !verdict.is_allowed
+                && !may_permit_some_key(resource, caller, right, context, verdict.mentions)
                 && self.find_grant(resource, (caller, &verdict), right, context)?.0.is_none()
             {
                 return Ok(false);

@@ -41,6 +41,10 @@ impl CertificateService {
         new: &messages::CreateCa,
         source: Option<&LinkSource>,
     ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        // An invalid name is rejected after the request is authorized.
+        if let Ok(name) = Name::new(&new.name) {
+            request.describe_new_key(&ca_key_name(&name), &BTreeMap::new());
+        }
         let linked = match source {
             Some(source) => Some(Box::pin(self.link_new_ca(request, new, source)).await?),
             None => None,

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use clap::Args;
 use wire::{
-    Algorithm, AuthMethod, CallContext, Explanation, Export, Permitted, PermittedSubject, Purpose,
-    Reason, Time, TokenRole,
+    Algorithm, AuthMethod, CallContext, Explanation, Export, NewKeyContext, Permitted,
+    PermittedSubject, Purpose, Reason, Time, TokenRole,
 };
 
 use crate::choice::one_of;
@@ -84,6 +84,12 @@ struct ContextOptions {
     /// Whether the simulated call asks for its response to be encrypted to a recipient's public key
     #[arg(long, value_name = "BOOL")]
     sealed: Option<bool>,
+    /// If the simulated call creates a key: its name
+    #[arg(long, value_name = "NAME")]
+    new_key: Option<String>,
+    /// A label of that key; repeat it for each
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = values::label, requires = "new_key")]
+    labels: Vec<(String, String)>,
     /// If the simulated call creates a key: its algorithm
     #[arg(long)]
     algorithm: Option<Algorithm>,
@@ -100,6 +106,7 @@ struct ContextOptions {
 
 impl ContextOptions {
     fn into_context(self) -> Option<CallContext> {
+        let labels = self.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let context = CallContext {
             method: self.method,
             mfa: self.mfa,
@@ -113,6 +120,7 @@ impl ContextOptions {
             purpose: self.purpose,
             export: self.export,
             roles: (!self.roles.is_empty()).then_some(self.roles),
+            key: self.new_key.map(|name| NewKeyContext { name, labels }),
         };
         (context != CallContext::default()).then_some(context)
     }

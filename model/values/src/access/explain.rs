@@ -1,5 +1,6 @@
 //! Why a request is allowed or denied, and who may make it.
 
+pub use model_types::NewKeyContext;
 use model_types::{AccessSource, Algorithm, AuthMethod, Export, Purpose, TokenRole};
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +63,8 @@ pub struct CallContext {
     pub export: Option<Export>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roles: Option<Vec<TokenRole>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<NewKeyContext>,
 }
 
 /// An authorization decision and its reasons.

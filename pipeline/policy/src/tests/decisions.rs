@@ -232,5 +232,5 @@ fn statement_reports_principals_and_attributes() {
         assert_eq!(mentions.names().collect::<Vec<_>>().join(" "), names);
     }
     let bare = policy(Cluster, 0, &when("permit", "{all: context}.all.mfa"));
-    assert_eq!(bare.statements()[0].mentions().names().count(), 13);
+    assert_eq!(bare.statements()[0].mentions().names().count(), 14);
 }

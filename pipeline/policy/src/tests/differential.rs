@@ -77,6 +77,12 @@ static AWS_CALLERS: std::sync::LazyLock<[model_types::AwsCaller; 2]> =
         ["s3", "ebs"]
             .map(|service| model_types::AwsCaller { service: service.into(), ..<_>::default() })
     });
+static NEW_KEYS: std::sync::LazyLock<[model_types::NewKeyContext; 2]> =
+    std::sync::LazyLock::new(|| {
+        [("cust-1", "tier=gold"), ("root", "tier=free")].map(|(name, label)| {
+            model_types::NewKeyContext { name: name.into(), labels: vec![label.into()] }
+        })
+    });
 const CONDITIONS: &[&str] = &[
     "context.mfa",
     r#"context.method == "jwt""#,
@@ -92,6 +98,8 @@ const CONDITIONS: &[&str] = &[
     "context has sealed && context.sealed",
     r#"context has aws && context.aws.service == "s3""#,
     r#"context has algorithm && context.algorithm == "ed25519""#,
+    r#"context has key && context.key.name like "cust-*""#,
+    r#"context has key && context.key.labels.contains("tier=free")"#,
     r#"context has purpose && context.purpose == "mac""#,
     r#"context has export && context.export == "none""#,
     r#"context has roles && context.roles.contains("user")"#,
@@ -293,6 +301,7 @@ impl State {
                 version: [1, 1, 2][choices[12] % 3],
                 is_sealed: choices[13] % 2 == 1,
                 new_key: (!choices[15].is_multiple_of(5)).then_some(new_key),
+                key: [None, Some(&NEW_KEYS[0]), Some(&NEW_KEYS[1])][choices[15] / 5 % 3],
                 granted_roles: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
                 aws_action: None,
                 aws_caller: [None, Some(&AWS_CALLERS[0]), Some(&AWS_CALLERS[1])]

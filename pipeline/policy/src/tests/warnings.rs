@@ -57,6 +57,27 @@ fn a_forbid_that_leaves_an_equivalent_action_open_names_it() {
 }
 
 #[test]
+fn a_rule_that_cannot_limit_new_keys_is_explained() {
+    let permit = |action: &str, resource: &str, condition: &str| {
+        format!(
+            r#"permit(principal, action in Action::"{action}", {resource}) when {{ {condition} }};"#
+        )
+    };
+    let by_resource = r#"resource.name like "cust-*""#;
+    assert_warnings([
+        (permit("create_key", "resource", by_resource), "use context.key.name"),
+        (permit("restore_key", "resource", r#"resource.name == "a""#), "for `restore_key`"),
+        (permit("manage_keys", "resource", by_resource), "for `create_key`"),
+        (permit("manage_keys", "resource is Key", by_resource), ""),
+        (permit("create_key", "resource is Namespace", by_resource), ""),
+        (permit("rotate_key", "resource", by_resource), ""),
+        (permit("create_key", "resource", r#"context.key.name like "cust-*""#), ""),
+        (permit("create_key", "resource", r#"context.key.labels.contains("tier")"#), "name=value"),
+        (permit("restore_key", "resource", r#"context.key.labels.contains("tier=gold")"#), ""),
+    ]);
+}
+
+#[test]
 fn a_condition_that_no_request_satisfies_is_explained() {
     let cases = [
         (r#"context.method == "oidc""#, "token, certificate, jwt, machine"),

@@ -5,7 +5,7 @@ use model::view;
 use model_types::{Action, Namespace, Right, Scope};
 use policy::{AttributeSet, Context, Effect, Statement};
 
-use super::{AuthorizationContext, CheckResults, check_namespace};
+use super::{AuthorizationContext, CheckResults, check_namespace, may_permit_some_key};
 use crate::{Error, RequestTarget};
 
 impl AuthorizationContext<'_> {
@@ -83,6 +83,13 @@ impl AuthorizationContext<'_> {
             if !mentions.intersects(AttributeSet::AAD) {
                 break;
             }
+        }
+        // Only the decrypted backup names its key. The service then authorizes the request again.
+        let context = self.policy_context();
+        if self.request.action == Action::RestoreKey
+            && may_permit_some_key(&self.resource, &self.caller, right, context, mentions)
+        {
+            return Ok(true);
         }
         if mentions.intersects(AttributeSet::VERSION) && self.resource.key.is_some() {
             Ok(false)

@@ -101,6 +101,7 @@ impl<'a> HypotheticalRequest<'a> {
                 input.purpose.unwrap_or(Purpose::EncryptDecrypt),
                 input.export.unwrap_or_default(),
             )),
+            key: input.key.as_ref(),
             granted_roles: input.roles.iter().flatten().copied().collect(),
             aws_action: None,
             aws_caller: None,
@@ -201,6 +202,7 @@ fn supplied_attributes(input: &CallContext) -> AttributeSet {
         (AttributeSet::PURPOSE, input.purpose.is_some()),
         (AttributeSet::EXPORT, input.export.is_some()),
         (AttributeSet::ROLES, input.roles.is_some()),
+        (AttributeSet::KEY, input.key.is_some()),
     ];
     all.into_iter()
         .filter(|(_, is_given)| *is_given)

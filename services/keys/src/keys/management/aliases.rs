@@ -37,6 +37,7 @@ impl KeyService {
             }
             let namespace = &authz.request().namespace;
             let new = load_key(authz, key)?;
+            authz.check_further_name(&new, name)?;
             let before = match (view::alias(authz, namespace, name)?, condition) {
                 (None, AliasCondition::Present) => return Err(alias_not_found(name)),
                 (Some(before), AliasCondition::Any | AliasCondition::Present) => before,

@@ -206,6 +206,7 @@ impl KeyService {
         if let Some(name) = name {
             change.key.name = name.clone();
         }
+        request.describe_new_key(&change.key.name, &change.key.labels);
         let read = |authz: &AuthorizationContext<'_>| {
             if let Some(deleted) = find_deleted_key(authz, &change)? {
                 return Ok(Some(deleted));

@@ -100,6 +100,7 @@ impl KeyService {
         if new.traits.is_kmip_object {
             return Err(Error::Internal("a KMIP object cannot be created as a plain key".into()));
         }
+        request.describe_new_key(&new.name, &new.labels);
         let read = |authz: &AuthorizationContext<'_>| {
             new.check_settings(authz)?;
             if public.is_some() {

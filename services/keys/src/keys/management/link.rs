@@ -60,6 +60,7 @@ impl KeyService {
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         check::description(&new.description)?;
         check::labels(new.labels.len())?;
+        request.describe_new_key(&new.name, &new.labels);
         // Only an authorized caller may search the token.
         drop(self.requests.decide_change::<ChangeKeys, _>(request, |_| Ok(())).await?);
         let prepared = self.prepare_link(request, &new.name, &new.source).await?;

@@ -50,6 +50,7 @@ impl KeyService {
         source: &MigratedKey,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         let new = &source.key;
+        request.describe_new_key(&new.name, &new.labels);
         let read = |authz: &AuthorizationContext<'_>| {
             let holder = authz.key(&new.name)?.filter(|key| !key.is_name_released());
             let existing = holder.map(|_| load_live_key(authz, &new.name)).transpose()?;

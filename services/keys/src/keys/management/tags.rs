@@ -62,6 +62,7 @@ impl KeyService {
         check::description(&new.description)?;
         check_tags("tags", unnamed.tags.iter().map(|(name, value)| (name, &value[..])))?;
         new.check_kind()?;
+        request.describe_new_key(&new.name, &new.labels);
         let read = |authz: &AuthorizationContext<'_>| {
             new.check_settings(authz)?;
             Ok((policy(authz)?, active_epoch(authz)?))

@@ -70,6 +70,7 @@ impl KeyService {
         request: &mut RequestContext,
         NewTransitKey { key: new, transit, import }: &NewTransitKey,
     ) -> Result<ChangeResponse<Key>, Error> {
+        request.describe_new_key(&new.name, &new.labels);
         let read = |authz: &AuthorizationContext<'_>| {
             let public = new.check_kind()?;
             let has_material = import.is_some() || public.is_some();

@@ -57,6 +57,12 @@ pub struct AttributeUpdate {
     pub life: LifecyclePatch,
 }
 
+/// The values of the KMIP Name attributes.
+pub(super) fn names(attributes: &[Attribute]) -> impl Iterator<Item = &str> {
+    let names = attributes.iter().filter(|attribute| attribute.is_name());
+    names.filter_map(|attribute| attribute.value.text())
+}
+
 impl KeyObject {
     pub(crate) fn load(records: &dyn Records, key: Key) -> Result<Self, Error> {
         let history = view::transitions(records, &key)?;
@@ -132,12 +138,16 @@ impl KeyService {
         Attribute::check_all(attributes)
             .map_err(|it| Error::invalid_field("attributes", it.to_string()))?;
         let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_key(authz, name)?;
+            let before = view::key_attributes(authz, key.id)?.attributes;
+            for added in names(attributes).filter(|name| !names(&before).any(|old| old == *name)) {
+                authz.check_further_name(&key, added)?;
+            }
             if !authz.caller().has_registered_certificate {
                 return Ok(());
             }
             // Removing a name or setting a date can take an object away from its owner as surely as
             // a revocation, so a KMIP client needs the same permission for it.
-            let before = view::key_attributes(authz, load_key(authz, name)?.id)?.attributes;
             let only_adds = restrictions.is_none()
                 && life.is_empty()
                 && before.iter().all(|it| attributes.contains(it));

@@ -7,13 +7,16 @@ use model::{
     NewObject, WrappedMaterial,
 };
 use model_types::limits::OPAQUE_MAX;
-use model_types::{Algorithm, Export, KeyId, KeyName, Origin, Purpose, Right, Scope, Version};
+use model_types::{
+    Algorithm, Export, KeyId, KeyName, NewKeyContext, Origin, Purpose, Right, Scope, Version,
+};
 use pipeline::{
-    AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext, active_epoch,
+    AuthorizationContext, ChangeKeys, ChangeResponse, Context, Error, RequestContext, active_epoch,
 };
 use serde::{Deserialize, Serialize};
 use wrapping::{KeyBinding, internal};
 
+use super::attributes::names;
 use super::attributes::require_revocation;
 use crate::keys::{KeyService, check};
 
@@ -74,6 +77,8 @@ impl KeyService {
         } else {
             Origin::Generated
         };
+        let unnamed = id.to_uuid();
+        request.describe_new_key(names(&object.attributes).next().unwrap_or(&unnamed), &[].into());
         let read = |authz: &AuthorizationContext<'_>| {
             let name = check_template(authz, object, id, None)?;
             if origin == Origin::External {
@@ -219,8 +224,19 @@ fn check_template(
         require_revocation(authz, replaced)?;
     }
     let first_name = template.attributes.iter().find(|it| it.is_name());
-    match first_name.and_then(|it| KeyName::new(it.value.text()?).ok()) {
-        Some(name) if Some(&name) != taken && authz.key(&name)?.is_none() => Ok(name),
-        Some(_) | None => Ok(KeyName::new(id.to_uuid()).expect("a UUID is a valid key name")),
+    let key_name = match first_name.and_then(|it| KeyName::new(it.value.text()?).ok()) {
+        Some(name) if Some(&name) != taken && authz.key(&name)?.is_none() => name,
+        Some(_) | None => KeyName::new(id.to_uuid()).expect("a UUID is a valid key name"),
+    };
+    // The request was admitted for one name only.
+    let scope = Scope::Namespace(authz.request().namespace.clone());
+    for name in names(&template.attributes).chain([key_name.as_str()]) {
+        let key = NewKeyContext::new(name, &[].into());
+        authz.require(
+            Right::CreateKey,
+            &scope,
+            Context { key: Some(&key), ..authz.policy_context() },
+        )?;
     }
+    Ok(key_name)
 }
