@@ -3,6 +3,7 @@
 pub(crate) mod binary;
 pub(crate) mod csv;
 pub(crate) mod format;
+pub(crate) mod lifetime;
 pub(crate) mod notice;
 pub(crate) mod output;
 pub(crate) mod page;

@@ -165,7 +165,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
     let output = InitOutput { founding: bootstrapped, operator_key };
     if !init.dual_control {
         print_stderr(format_args!(
-            "the bootstrap token has every role: create other tokens, then revoke it"
+            "the bootstrap token has every role and never expires: create other tokens, then revoke it"
         ));
     }
     let mut bootstrap_client = None;
@@ -180,7 +180,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         json.as_object_mut().and_then(|it| it.remove("token"));
         json["administrators"] = serde_json::to_value(administrators).map_err(text)?;
         print_stderr(format_args!(
-            "each token has every role: give each to its own person, and keep no copy"
+            "each token has every role and never expires: give each to its own person, and keep no copy"
         ));
         print_secret(&format!("{json:#}\n"))?;
     } else if init.shell {

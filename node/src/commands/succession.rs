@@ -484,6 +484,7 @@ impl SuccessorReport {
              deterministic keys stay as they are: `strongroom status` lists them for their owners"
         ));
         if self.token.is_some() {
+            print_stderr(format_args!("the new bootstrap token has every role and never expires"));
             if startup != Startup::Automatic {
                 print_stderr(format_args!(
                     "nodes with [bootstrap] join only after you run `strongroom init --renew-grant \

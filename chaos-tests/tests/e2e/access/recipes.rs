@@ -142,6 +142,31 @@ async fn access_commands_report_their_effects() {
     assert_eq!(fixture.admin("strongroom namespace list -o name", 0).await.trim(), "default\nshop");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_credential_comes_with_its_lifetime() {
+    let fixture = ShellFixture::new().await;
+    let setup =
+        "strongroom machine create shop; strongroom machine secret create shop -o name > secret";
+    assert_contains_all(&fixture.admin(setup, 0).await, &["the secret expires in 24h, at 2"]);
+    fixture.admin("test $(wc -w < secret) = 1", 0).await;
+    for (command, lifetime) in [
+        ("machine secret create shop --ttl 30d", "expires in 30d"),
+        ("token create a --role user --no-expiry", "never"),
+        ("token create a --role user --ttl 2h", "expires in 2h"),
+        ("token create a --role user --child", "expires with its parent"),
+        ("access-key create a --role user", "never"),
+        ("access-key create a --role user --session", "expires "),
+        ("client-certificate create a --role user --out $(mktemp -d -p .)", "expires at 2"),
+        ("cluster join-token", "expires in 1h"),
+        ("login --machine --secret-file secret --print-token", "expires "),
+    ] {
+        for format in ["table", "name", "json"] {
+            let output = fixture.admin(&format!("strongroom {command} -o {format}"), 0).await;
+            assert_contains_all(&output, &[lifetime]);
+        }
+    }
+}
+
 async fn a_session_is_saved_and_ends(fixture: &ShellFixture) {
     let signer = Signer::es256("https://id.example");
     fixture.write("issuer.json", serde_json::to_vec(&signer.issuer()).unwrap());

@@ -3,6 +3,7 @@
 use clap::{ArgGroup, Args, Subcommand};
 use wire::{AccessKey, AccessKeys, CreateAccessKey, CreatedAccessKey, Span, TokenRole};
 
+use crate::display::lifetime::Lifetime;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
 use crate::{CliError, GlobalOptions};
@@ -59,7 +60,11 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             let roles = (no_role || !roles.is_empty()).then_some(roles);
             let kind = if xks { wire::AccessKeyKind::Xks } else { wire::AccessKeyKind::Kms };
             let body = CreateAccessKey { name, roles, principal, ttl, session, kind, keys };
-            global.show(&client.create_access_key(&body).await?, page)
+            let created = client.create_access_key(&body).await?;
+            global.show(&created, page)?;
+            let lifetime = created.expires_at.map_or(Lifetime::Unlimited, Lifetime::Until);
+            global.note_lifetime("access key", lifetime);
+            Ok(())
         }
         Command::List => {
             let all =
@@ -87,7 +92,7 @@ fn page(created: &CreatedAccessKey) -> Page {
         path_or_token,
         ("principal", created.principal.clone()),
         ("ARN", created.arn.clone()),
-        ("expires", or_dash(created.expires_at)),
+        ("expires", created.expires_at.map_or("never".into(), |end| end.to_string())),
     ])
 }
 

@@ -11,7 +11,8 @@ use wire::{
     TokenRole,
 };
 
-use crate::display::output::{facts, list, notice, or_dash, rows};
+use crate::display::lifetime::Lifetime;
+use crate::display::output::{list, notice, or_dash, rows};
 use crate::display::page::Page;
 use crate::display::target::OutputTarget;
 use crate::{CliError, GlobalOptions, input::user_file};
@@ -108,7 +109,12 @@ impl Create {
                 folder.display()
             ));
         }
-        global.show(&registered, page)
+        // The cluster ignores the dates of a certificate that it has not issued.
+        let lifetime = match body.certificate {
+            Some(_) => Lifetime::of(ttl),
+            None => Lifetime::Until(registered.not_after),
+        };
+        global.show_credential("registration", lifetime, &registered, fields(&registered))
     }
 }
 
@@ -134,18 +140,18 @@ fn read_request(path: &Path) -> Result<String, CliError> {
         .map_err(|error| CliError::local(error.with_path(path)))
 }
 
-fn page(registered: &RegisteredCertificate) -> Page {
+fn fields(registered: &RegisteredCertificate) -> [(&'static str, String); 4] {
     let in_policies = match registered.principal.split_once(':') {
         Some(("machine", id)) => Some(format!("Service::\"machine/{id}\"")),
         Some(("token", id)) => Some(format!("Token::\"{id}\"")),
         Some(_) | None => None,
     };
-    facts([
+    [
         ("id", registered.id.clone()),
         ("principal", registered.principal.clone()),
         ("in policies", or_dash(in_policies)),
         ("X.509 not after", registered.not_after.to_string()),
-    ])
+    ]
 }
 
 fn table(certificates: &[ClientCertificate]) -> Page {

@@ -16,10 +16,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
 use client::Client;
-use wire::{Caller, Code, LoginIssuer, LoginMethod, Session, Span};
+use wire::{Caller, Code, LoginIssuer, LoginMethod, Session, Span, Time};
 
 use self::provider::OidcProvider;
 use crate::access::session::{SavedSession, SessionStore};
+use crate::display::lifetime::Lifetime;
 use crate::display::output::{facts, list, notice, or_dash};
 use crate::display::page::Page;
 use crate::display::target::STDIO_PATH;
@@ -75,10 +76,16 @@ impl Login {
         let client = global.builder()?.build()?;
         if self.print_id_token {
             let (_, token) = self.id_token(&client).await?;
+            if let Some(seconds) =
+                jwt::claims(&token).and_then(|claims| claims.get("exp")?.as_u64())
+            {
+                let end = Time(seconds.saturating_mul(1_000)).min(Time::MAX);
+                notice(format!("the ID token {}", Lifetime::Until(end)));
+            }
             return global.show(&serde_json::json!({"id_token": token}), |_| token.clone());
         }
         if self.print_token {
-            return global.show(&self.session(&client, global).await?, page);
+            return show_session(&self.session(&client, global).await?, global);
         }
         let sessions = SessionStore::for_current_user().ok_or_else(|| {
             CliError::local(
@@ -97,7 +104,7 @@ impl Login {
             principal: session.principal.clone(),
             expires_at: session.expires_at,
         })?;
-        global.show(&session, page)?;
+        show_session(&session, global)?;
         if let Some(credential) = global.given_credential() {
             notice(format!(
                 "warning: commands use {credential}, and not this session, while it is set"
@@ -199,6 +206,12 @@ fn choose_issuer(
         Some(issuer) if issuers.is_empty() => Ok(issuer),
         _ => Err(CliError::local(format_args!("name one of these with --issuer: {names}"))),
     }
+}
+
+fn show_session(session: &Session, global: &GlobalOptions) -> Result<(), CliError> {
+    global.show(session, page)?;
+    global.note_lifetime("session", Lifetime::Until(session.expires_at));
+    Ok(())
 }
 
 fn page(session: &Session) -> Page {

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueHint};
 use client::{Client, Place};
 use model_types::Network;
+use model_types::limits::MACHINE_SECRET_TTL_DEFAULT;
 use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines, Span};
 
+use crate::display::lifetime::Lifetime;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
 use crate::{CliError, Format, GlobalOptions, display::tip, input::user_file};
@@ -122,13 +124,13 @@ impl Secret {
                 }
                 // With `-o name`, print the new secret instead of its id, as `token create` does,
                 // because the secret cannot be retrieved later.
-                global.show(&created.value, |created| {
-                    if global.format == Format::Name {
-                        secret_field.1.into()
-                    } else {
-                        facts([("id", created.id.clone()), secret_field])
-                    }
-                })
+                let lifetime = Lifetime::For(ttl.unwrap_or(Span(MACHINE_SECRET_TTL_DEFAULT.0)));
+                if global.format == Format::Name {
+                    global.note_lifetime("secret", lifetime);
+                    return global.show(&created.value, |_| secret_field.1);
+                }
+                let fields = [("id", created.value.id.clone()), secret_field];
+                global.show_credential("secret", lifetime, &created.value, fields)
             }
             Self::Revoke { machine, id } => {
                 let id = crate::access::token::secret::extract_id(id);

@@ -13,7 +13,8 @@ use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, Token
 use self::revoke::Revoke;
 pub(crate) use self::risks::risk_warnings;
 use self::selector::TokenSelector;
-use crate::display::output::{facts, list, notice, or_dash, rows};
+use crate::display::lifetime::Lifetime;
+use crate::display::output::{list, notice, or_dash, rows};
 use crate::display::page::Table;
 use crate::{CliError, GlobalOptions, display::tip, input::values};
 
@@ -168,9 +169,9 @@ impl Create {
             let scope = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
             CliError::from(error).with_tip(|error| tip::forbidden(error, Some(scope)).filter(|_| reaches_cluster))
         })?;
-        global.show(&created, |created| {
-            facts([("id", created.id.clone()), ("token", created.token.clone())])
-        })?;
+        let lifetime = if child { Lifetime::WithParent(body.ttl) } else { Lifetime::of(body.ttl) };
+        let fields = [("id", created.id.clone()), ("token", created.token.clone())];
+        global.show_credential("token", lifetime, &created, fields)?;
         warn(warnings);
         Ok(())
     }

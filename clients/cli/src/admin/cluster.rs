@@ -10,7 +10,8 @@ use crate::admin::removal::{Evict, Remove};
 use crate::admin::roles::{ChangeRole, NewRole};
 use crate::admin::settings::SetSettings;
 use crate::admin::snapshot;
-use crate::display::output::{facts, notice};
+use crate::display::lifetime::Lifetime;
+use crate::display::output::notice;
 use crate::{CliError, GlobalOptions, admin::kek};
 
 #[derive(Debug, Subcommand)]
@@ -111,10 +112,10 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         }
         Command::Status => global.show(&client()?.cluster().await?, describe),
         Command::JoinToken(token) => {
+            let lifetime = Lifetime::For(token.ttl);
             let created = token.run(&client()?).await?;
-            global.show(&created, |created| {
-                facts([("id", created.id.clone()), ("token", created.token.clone())])
-            })
+            let fields = [("id", created.id.clone()), ("token", created.token.clone())];
+            global.show_credential("join token", lifetime, &created, fields)
         }
         Command::JoinTokens => {
             let all = wire::JoinTokens { join_tokens: client()?.join_tokens().await? };

@@ -45,7 +45,7 @@ pub struct JoinToken {
     uses: Option<u32>,
     /// The token expires after this time
     #[arg(long, value_name = "DURATION", default_value = "1h")]
-    ttl: Span,
+    pub(super) ttl: Span,
     /// Admit nodes without an approval: anyone who has the token can join
     #[arg(long, requires = "operator_keys")]
     auto_approve: bool,

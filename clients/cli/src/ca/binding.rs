@@ -4,7 +4,8 @@ use clap::{Args, Subcommand};
 use client::Client;
 use wire::{AcmeBinding, AcmeBindings, CreateAcmeBinding};
 
-use crate::display::output::{facts, list, notice, rows};
+use crate::display::lifetime::Lifetime;
+use crate::display::output::{list, notice, rows};
 use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
@@ -46,16 +47,13 @@ impl Command {
         match self {
             Self::Create { of, name, dns_name } => {
                 let body = CreateAcmeBinding { name, dns_names: dns_name };
-                global.show(
-                    &client.create_acme_binding(&of.ca, &of.profile, &body).await?,
-                    |created| {
-                        facts([
-                            ("directory", created.directory.clone()),
-                            ("kid", created.kid.clone()),
-                            ("hmac_key", created.hmac_key.expose().to_owned()),
-                        ])
-                    },
-                )
+                let created = client.create_acme_binding(&of.ca, &of.profile, &body).await?;
+                let fields = [
+                    ("directory", created.directory.clone()),
+                    ("kid", created.kid.clone()),
+                    ("hmac_key", created.hmac_key.expose().to_owned()),
+                ];
+                global.show_credential("binding", Lifetime::Unlimited, &created, fields)
             }
             Self::List(of) => {
                 let bindings = client.acme_bindings(&of.ca, &of.profile).await?;

@@ -338,6 +338,7 @@ fn print_instructions(
     if plan.hsm == SlotKind::Embedded {
         page += "The slots are embedded tokens: files, not HSMs. Do not keep real keys here.\n";
     }
+    page += "The token and the AWS access key never expire, and the KMIP certificate lasts ten years.\n";
     if let Some(link) = link {
         let _ =
             writeln!(page, "\nThe console (`strongroom console` prints a new link):\n\n  {link}");

@@ -5,6 +5,7 @@ use model::{
     CreateMachine, CreateSecret, Machine, MachineSecret, Principal, RevokeMachine, RevokeSecret,
     view,
 };
+use model_types::limits::MACHINE_SECRET_TTL_DEFAULT;
 use model_types::{MachineId, Name, Right, Span, TokenId};
 use pipeline::{
     AuthorizationContext, ChangeResponse, EntityKind, Error, MintedToken, Page, ReadResponse,
@@ -20,7 +21,6 @@ use crate::render;
 use crate::service::{AccessService, ListPage};
 use crate::validate;
 
-const SECRET_TTL_DEFAULT: Span = Span::from_hours(24);
 const SECRET_TTL_MAX: Span = Span::from_hours(24 * 366);
 
 impl AccessService {
@@ -131,7 +131,7 @@ impl AccessService {
                 id,
                 machine: machine.id,
                 digest,
-                ttl: validate::span("ttl", new.ttl, SECRET_TTL_DEFAULT, SECRET_TTL_MAX)?,
+                ttl: validate::span("ttl", new.ttl, MACHINE_SECRET_TTL_DEFAULT, SECRET_TTL_MAX)?,
                 uses: new.uses,
                 source: validate::sources(&new.source)?,
                 persons: escalation.inherited_persons(),

@@ -86,7 +86,10 @@ async fn create(
         client.revoke_token(&created.id).await?;
         return Err(error);
     }
-    print_stderr(format_args!("created the token {}", file.display()));
+    print_stderr(format_args!(
+        "created the token {}, which expires in {TOKEN_TTL}",
+        file.display()
+    ));
     Ok(())
 }
 
