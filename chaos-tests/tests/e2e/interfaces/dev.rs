@@ -1,8 +1,9 @@
 //! Tests `strongroom dev` and the getting-started commands in the docs.
 
 use std::fs;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
@@ -10,7 +11,9 @@ use chaos_tests::isolated;
 use chaos_tests::joining_node::output_text;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+use tokio::time::timeout;
 use wire::Time;
 
 use crate::e2e::support::until;
@@ -205,6 +208,59 @@ async fn one_node_is_killed_and_restarted() {
     assert_fails(&run_dev(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
     let elsewhere = Command::new(binary()).args(["dev", "kill", "n1"]).current_dir("/").output();
     assert_fails(&elsewhere.await.expect("the process runs"), "strongroom-dev holds no cluster");
+}
+
+/// Starts `dev` on free ports, and returns it with the line that it prints when it is ready.
+async fn start_on_free_ports(data: &Path, nodes: &str) -> (Child, Value) {
+    let mut command = Command::new(binary());
+    command
+        .args(["dev", "--base-port", "0", "-o", "json", "--nodes", nodes, "--data-dir"])
+        .arg(data);
+    let mut dev = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts");
+    let mut line = String::new();
+    let mut stdout = BufReader::new(dev.stdout.as_mut().expect("it is piped"));
+    timeout(START_TIMEOUT, stdout.read_line(&mut line)).await.expect("it is ready").expect("text");
+    let description: Value = serde_json::from_str(&line).expect("JSON");
+    assert_eq!(description, read_description(data));
+    (dev, description)
+}
+
+fn read_description(data: &Path) -> Value {
+    serde_json::from_slice(&fs::read(data.join("cluster.json")).expect("it exists")).expect("JSON")
+}
+
+fn addresses(description: &Value) -> Vec<&str> {
+    let nodes = description["nodes"].as_array().expect("a list");
+    nodes.iter().map(|node| node["address"].as_str().expect("an address")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_get_free_ports_and_end_with_a_killed_dev() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let data = folder.path().join("a");
+    let other_data = folder.path().join("b");
+    let ((mut dev, first), (_other, other)) =
+        tokio::join!(start_on_free_ports(&data, "2"), start_on_free_ports(&other_data, "1"));
+    assert!(!addresses(&first).contains(&addresses(&other)[0]));
+    for protocol in ["aws_endpoint", "vault_address", "kmip_address"] {
+        assert!(other["nodes"][0][protocol].is_string(), "{other}");
+    }
+
+    let mut restart = Command::new(binary());
+    restart.args(["dev", "restart", "n2", "--data-dir"]).arg(&data);
+    assert_succeeds(&restart.output().await.expect("the process runs"), "n2 serves");
+    dev.kill().await.expect("it runs");
+    let has_ended = |address: &&str| TcpStream::connect(address).is_err();
+    until("the nodes end", START_TIMEOUT, || addresses(&first).iter().all(has_ended)).await;
+
+    // Both nodes must move, and still find each other.
+    let take = |address: &&str| TcpListener::bind(address).ok();
+    let _taken: Vec<_> = addresses(&first).iter().map(take).collect();
+    let (_dev, moved) = start_on_free_ports(&data, "2").await;
+    assert!(addresses(&moved).iter().all(|address| !addresses(&first).contains(address)));
+    let mut create = Command::new("sh");
+    create.args(["-c", r#". "$0/env" && "$1" key create moved"#]).arg(&data).arg(binary());
+    assert_succeeds(&create.output().await.expect("the process runs"), "moved");
 }
 
 fn assert_succeeds(output: &Output, expected: &str) {
