@@ -16,7 +16,9 @@ const FORMAT: u8 = 1;
 pub const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
 
 /// If an audit leaf lists more keys than this, their names and revisions are omitted to save space.
-const NAMED_KEYS_MAX: usize = 64;
+pub const NAMED_KEYS_MAX: usize = 64;
+/// The most entries of [`LeafOf::rests_on`] that an audit leaf keeps.
+pub const DEPENDENCIES_MAX: usize = 32;
 
 /// An audit record that owns its strings.
 pub type Leaf = LeafOf<String>;
@@ -149,7 +151,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
                 (key.name, key.revision, key.version_revision) = (T::default(), 0, 0);
             }
         }
-        self.rests_on.truncate(NAMED_KEYS_MAX / 2);
+        self.rests_on.truncate(DEPENDENCIES_MAX);
         let write = |bundle: &mut Vec<u8>| {
             bundle.push(FORMAT);
             postcard::to_extend(&self, bundle).expect("writing to memory does not fail");

@@ -17,8 +17,8 @@ mod tree;
 
 pub use checkpoint::{Checkpoint, is_name};
 pub use leaf::{
-    AuditActor, KeyUse, KeyUseOf, Leaf, LeafDecodeError, LeafDependency, LeafHeader, LeafOf,
-    LeafText, Outcome, ROLES, Tag,
+    AuditActor, DEPENDENCIES_MAX, KeyUse, KeyUseOf, Leaf, LeafDecodeError, LeafDependency,
+    LeafHeader, LeafOf, LeafText, NAMED_KEYS_MAX, Outcome, ROLES, Tag,
 };
 pub use tile::Tile;
 pub use tree::{Frontier, Hash, Subtree, leaf_hash, root_over};

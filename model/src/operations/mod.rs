@@ -9,6 +9,7 @@ mod apply;
 mod change;
 mod count;
 pub(crate) mod counters;
+mod leaf_limits;
 pub(crate) mod raw_gcm;
 mod read_set;
 mod read_set_entry;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use merkle_log::{AuditActor, Leaf, Outcome, ROLES};
+use model_types::Action;
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Time};
@@ -80,6 +81,39 @@ pub struct AuditAnchor {
 
 impl AuditEntry {
     pub const UNKNOWN: &str = "unknown";
+    /// The detail that counts the failed items of a batch whose keys the record does not list.
+    pub const FAILED_WITHOUT_KEY: &str = "failed_without_key";
+
+    /// If this record is of a batch across keys, removes all that it says about keys that are not
+    /// wanted. That includes the values that it does not attribute to a key.
+    pub fn restrict_to_keys(&mut self, is_wanted: impl Fn(&AuditKey) -> bool) {
+        const UNATTRIBUTED_DETAILS: [&str; 3] =
+            ["more_aad", "failed_items", AuditEntry::FAILED_WITHOUT_KEY];
+        // Other actions name a second key only for its role, such as wrapping the first one.
+        let can_mix_keys = [Action::Decrypt, Action::Reencrypt]
+            .iter()
+            .any(|action| action.audit_name() == self.action);
+        let has_others = !self.keys.iter().all(&is_wanted)
+            || self.details.contains_key(Self::FAILED_WITHOUT_KEY);
+        if !can_mix_keys || !has_others {
+            return;
+        }
+        self.keys.retain(is_wanted);
+        self.rests_on.retain(|anchor| match anchor.what.as_str() {
+            "key" | "version" => {
+                self.keys.iter().any(|key| anchor.id.split('/').next() == Some(&key.id))
+            }
+            other => other == "token",
+        });
+        self.details.retain(|name, _| {
+            !UNATTRIBUTED_DETAILS.contains(&name.as_str()) && !name.starts_with("omitted_")
+        });
+        self.details.insert("partial".into(), "true".into());
+        self.bytes.0.clear();
+        self.policies.clear();
+        self.aad = None;
+        self.reason = None;
+    }
 
     /// Returns the node id in the detail `name`, if that detail refers to a node.
     pub fn node_in_detail(&self, name: &str) -> Option<u64> {

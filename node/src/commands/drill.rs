@@ -254,7 +254,7 @@ impl DrillReport {
 
     fn to_record(&self) -> wire::DrillResult {
         let shorten = |failure: &str| {
-            failure[..failure.floor_char_boundary(DRILL_FAILURE_MAX)].replace(char::is_control, " ")
+            super::shared::shorten(&failure.replace(char::is_control, " "), DRILL_FAILURE_MAX)
         };
         wire::DrillResult {
             lineage_id: self.lineage_id.clone(),

@@ -16,7 +16,7 @@ use super::batch::{AuditRecord, entry_bytes, read_set_bytes};
 pub const REMOTE_COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The largest record that the leader accepts from a follower. Only a batch request over hundreds
 /// of key versions has a larger one, and is then forwarded.
-const RECORD_BYTES_MAX: usize = 32 << 10;
+const RECORD_BYTES_MAX: usize = 48 << 10;
 /// How far a follower's clock may be ahead of the leader's. A faster clock would let keys and
 /// policies take effect before their start time.
 const CLOCK_LEAD_MAX: Span = Span(250);

@@ -39,8 +39,8 @@ use crate::{Credential, EntityKind, Error, RequestContext};
 const EVALUATED_MAX: u32 = 20_000;
 /// The approximate processor time of one such evaluation.
 const EVALUATION_COST: Duration = Duration::from_micros(3);
-/// The most policy ids listed in one audit leaf.
-const RECORDED_POLICIES_MAX: usize = 16;
+/// The most bytes of policy ids in one audit leaf, which must also have room for a batch's keys and tags.
+const RECORDED_POLICY_BYTES_MAX: usize = 4 << 10;
 
 /// Gives a request handler access to the replicated state while its request is being authorized.
 /// For state changes and cryptographic operations, it tracks the records that authorization depends
@@ -59,8 +59,8 @@ pub struct AuthorizationContext<'a> {
 #[derive(Debug, Default)]
 struct CheckResults {
     roles: Roles,
-    /// The sorted ids of the policies and grants that determined the result, for the audit record.
-    policies: Vec<String>,
+    /// The ids of the policies and grants that determined the result, for the audit record.
+    policies: BTreeSet<String>,
     evaluated: u32,
     /// The granted permissions that an approval rule can cover.
     guarded: Vec<(String, Scope)>,
@@ -489,7 +489,7 @@ impl<'a> AuthorizationContext<'a> {
             by: self.caller.principal.clone(),
             roles,
             namespace: self.resource.scope.namespace().cloned(),
-            policies,
+            policies: recorded_policies(policies),
             anchors: entries,
             valid_until: self.view.valid_until(),
         })
@@ -526,10 +526,8 @@ impl CheckResults {
     }
 
     fn add_source(&mut self, id: &str) {
-        if self.policies.len() < RECORDED_POLICIES_MAX
-            && let Err(at) = self.policies.binary_search_by(|it| it.as_str().cmp(id))
-        {
-            self.policies.insert(at, id.to_owned());
+        if !self.policies.contains(id) {
+            self.policies.insert(id.to_owned());
         }
     }
 
@@ -541,6 +539,21 @@ impl CheckResults {
         self.evaluated += verdict.evaluated;
         check_evaluated(self.evaluated)
     }
+}
+
+/// Returns the ids that fit into an audit leaf, followed by `omitted:<count>` if there are more.
+fn recorded_policies(ids: BTreeSet<String>) -> Vec<String> {
+    let count = ids.len();
+    let mut bytes = 0;
+    let fits = |id: &String| {
+        bytes += id.len() + 1;
+        bytes <= RECORDED_POLICY_BYTES_MAX
+    };
+    let mut recorded: Vec<_> = ids.into_iter().take_while(fits).collect();
+    if recorded.len() < count {
+        recorded.push(format!("omitted:{}", count - recorded.len()));
+    }
+    recorded
 }
 
 fn check_evaluated(count: u32) -> Result<(), Error> {

@@ -1,16 +1,19 @@
 //! Runs a cryptographic operation and withholds its result until its audit record is committed.
 
+use std::collections::HashSet;
 use std::future::Future;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::fast::RandomState;
 use merkle_log::Tag;
 use model::{CommitVerdict, IntendedOutcome, ReadSet};
-use model_types::{Scope, Span, Time};
+use model_types::{Action, Scope, Span, Time};
 use raft_store::View;
 use telemetry::stages::{self, Stage};
+use values::AuditEntry;
 
 use super::recorder::new_record;
 use crate::audit::batch::AuditRecord;
@@ -25,10 +28,6 @@ use crate::{
     AuditRecorder, AuthorizationContext, Caller, Error, PendingResult, Permit, PermitKind,
     RemoteCommitter, RemoteVerdict, RequestContext,
 };
-
-/// An audit record contains an HMAC of each distinct non-empty AAD value in a batch request, up to
-/// this many.
-const TAGS_MAX: usize = 64;
 
 /// An operation whose estimated processor time exceeds this needs a CPU slot.
 const CHEAP_COST_MAX: Duration = Duration::from_micros(300);
@@ -168,6 +167,7 @@ impl CryptoOperations {
         }
         slot.take_if(|_| !has_large_read_set);
         record_outcome(&mut record, &mut pending, has_hidden_denial)?;
+        record.entry.note_omissions(&record.read_set);
         self.tag_aad(&mut record, &input.aad);
         let (verdict, leaf) = match route {
             CommitRoute::Local(term) => committer.commit(term, record, request.deadline).await?,
@@ -355,19 +355,34 @@ impl CryptoOperations {
         })
     }
 
-    fn tag_aad(&self, record: &mut AuditRecord, aads: &[&[u8]]) {
-        let mut distinct = Vec::new();
-        for aad in aads {
-            if !aad.is_empty() && distinct.len() < TAGS_MAX && !distinct.contains(aad) {
-                distinct.push(*aad);
-            }
+    /// Records a keyed hash of each distinct AAD value, and counts those that do not fit into the leaf.
+    fn tag_aad(&self, AuditRecord { read_set, entry }: &mut AuditRecord, aads: &[&[u8]]) {
+        let mut values = aads.iter().filter(|aad| !aad.is_empty());
+        let Some(first) = values.next() else { return };
+        entry.aad = Some(self.recorder.tag(first));
+        let mut seen = HashSet::<_, RandomState>::default();
+        let others: Vec<_> = values.filter(|aad| *aad != first && seen.insert(*aad)).collect();
+        if others.is_empty() {
+            return;
         }
-        let mut tags = distinct.into_iter().map(|aad| self.recorder.tag(aad));
-        record.entry.aad = tags.next();
-        let more: Vec<_> =
-            tags.filter(|tag| *tag != Tag::Untagged).map(|tag| tag.to_string()).collect();
-        if !more.is_empty() {
-            record.entry.attribution.details.push(("more_aad".into(), more.join(",")));
+        let spare_bytes = entry.spare_leaf_bytes(read_set);
+        let mut tags = String::new();
+        let mut omitted = others.len();
+        for aad in others {
+            let tag = self.recorder.tag(aad);
+            let text = tag.to_string();
+            if tag == Tag::Untagged || tags.len() + text.len() > spare_bytes {
+                break;
+            }
+            tags.extend([&text, ","]);
+            omitted -= 1;
+        }
+        let details = &mut entry.attribution.details;
+        if tags.pop().is_some() {
+            details.push(("more_aad".into(), tags));
+        }
+        if omitted > 0 {
+            details.push(("omitted_aad".into(), omitted.to_string()));
         }
     }
 }
@@ -399,6 +414,15 @@ fn record_outcome<T>(
             let failed = items.iter().filter(|item| item.is_err()).count();
             if failed > 0 && items.len() > 1 {
                 entry.attribution.details.push(("failed_items".into(), failed.to_string()));
+            }
+            // The record lists only the keys that were used, and these items may be for other keys.
+            if entry.attribution.action == Action::DecryptAny && !entry.versions.is_empty() {
+                let with_key: usize =
+                    entry.versions.iter().map(|used| usize::from(used.failed)).sum();
+                if failed > with_key {
+                    let count = (failed - with_key).to_string();
+                    entry.attribution.details.push((AuditEntry::FAILED_WITHOUT_KEY.into(), count));
+                }
             }
             items.first().and_then(|item| item.as_ref().err()).filter(|_| failed == items.len())
         }
