@@ -12,12 +12,14 @@ use crate::{Bytes64, Time};
 pub const JSON_LINES: &str = "application/jsonl";
 
 /// One record of the audit log. All fields except `leaf` and `effective` are decoded from `bytes`.
+///
+/// A filter by key leaves the other keys of a batch out. Such a record has the detail `partial`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditEntry {
     /// The record's index in the audit log, as returned in the `X-Strongroom-Audit` header.
     pub leaf: u64,
-    /// The encoded record that is hashed into the Merkle tree.
+    /// The encoded record that is hashed into the Merkle tree. It is empty if the record is `partial`.
     pub bytes: Bytes64,
     /// The operation id, which is the same for all attempts of one request.
     pub operation: String,

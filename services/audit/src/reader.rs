@@ -6,10 +6,10 @@ use audit_search::{AuditQuery, SearchPage, proofs};
 use merkle_log::proof::{InclusionProof, consistency_path, inclusion_path};
 use merkle_log::{Tag, Tile};
 use model::view;
-use model_types::{Scope, Time};
+use model_types::{KeyId, Scope, Time};
 use pipeline::{Error, Permit, ReadAccess, ReadAudit, RequestContext};
 use tokio::time::{Instant, sleep};
-use values::{Activity, ActivityQuery, AuditEntry, Bytes64};
+use values::{Activity, ActivityQuery, AuditEntry, AuditKey, Bytes64};
 
 use crate::activity::ActivityScan;
 use crate::peer_protocol::{AuditPeerRequest, DeliveryTarget};
@@ -86,7 +86,29 @@ impl AuditService {
             let ids = self.read(|view| key_ids_by_name(view, scope, &name))?;
             search.keys.extend(ids);
         }
-        self.with_files(move |files| search.run(files, view.newest_summary())).await
+        let wanted_keys = search.keys.clone();
+        let mut page =
+            self.with_files(move |files| search.run(files, view.newest_summary())).await?;
+        if !wanted_keys.is_empty() {
+            for entry in &mut page.entries {
+                self.show_only_keys(entry, &wanted_keys)?;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Removes the other keys of a batch from a record, and names the keys with these names or ids.
+    fn show_only_keys(&self, entry: &mut AuditEntry, wanted: &[String]) -> Result<(), Error> {
+        let is_wanted =
+            |key: &AuditKey| key.name.iter().chain([&key.id]).any(|term| wanted.contains(term));
+        entry.restrict_to_keys(is_wanted);
+        for key in entry.keys.iter_mut().filter(|key| key.name.is_none() && is_wanted(key)) {
+            if let Some(id) = KeyId::parse(&key.id) {
+                key.name =
+                    self.read(|view| view::key_by_id(view, id))?.map(|key| key.name.to_string());
+            }
+        }
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 //! The tests call the steps of the background tasks themselves, so they do not wait for timers, and they can
 //! check that a step did nothing.
 
+mod batches;
 mod checkpoints;
 mod names;
 mod retention;

@@ -48,7 +48,10 @@ pub(crate) const SIZES: &[Parameter] = &[
 pub(crate) const SEARCH: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    text_parameter("key", "Only records for the key with this name or id"),
+    text_parameter(
+        "key",
+        "Only records for the key with this name or id, without the other keys of a batch",
+    ),
     text_parameter(
         "principal",
         "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`, or the name of \
@@ -103,7 +106,7 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         newest_first: call.parameter("order") != Some("oldest"),
         limit: page.size,
         times: time("from", 0)?..=time("to", u64::MAX)?,
-        keys: text("key").into_iter().collect(),
+        keys: Vec::from_iter(call.parameter("key").map(|key| key.trim_start_matches("id:").into())),
         namespace: None,
         principal: text("principal"),
         credentials: model::NamedCredentials::new(),

@@ -8,7 +8,6 @@ use model::{Sink, SinkFilter};
 use outbound::{SendError, SinkBatch, SinkClient, SinkRecord, SinkSecrets};
 use pipeline::Error;
 use raft_store::{LeafBatch, LeafError};
-use values::AuditEntry;
 
 use super::{filter, options};
 use crate::metrics::SINK_MISSED;
@@ -140,13 +139,17 @@ impl SinkDelivery {
             self.fetched = self.service.fetch_without_storing(first).await?;
         }
         let peer_batch = self.fetched.front().cloned();
+        let service = self.service.clone();
+        let find_key =
+            move |id| service.read(|state| model::view::key_by_id(state, id)).ok().flatten();
         self.service
             .with_files(move |files| match peer_batch {
-                Some(batch) => build_batch([Ok(batch)], first, &filter, bytes_max),
+                Some(batch) => build_batch([Ok(batch)], first, &filter, &find_key, bytes_max),
                 None => build_batch(
                     files.batches(first..size.min(first + SCAN_MAX)),
                     first,
                     &filter,
+                    &find_key,
                     bytes_max,
                 ),
             })
@@ -186,6 +189,7 @@ fn build_batch(
     batches: impl IntoIterator<Item = Result<LeafBatch, LeafError>>,
     first: u64,
     filter: &SinkFilter,
+    find_key: filter::KeyLookup<'_>,
     bytes_max: usize,
 ) -> Result<(Vec<SinkRecord>, u64), LeafError> {
     let mut records = Vec::new();
@@ -197,10 +201,8 @@ fn build_batch(
         }
         for (index, encoded) in batch?.leaves().filter(|(index, _)| *index >= first) {
             let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
-            if filter::passes(filter, &leaf) {
-                bytes += records
-                    .push_mut(SinkRecord::entry(AuditEntry::of(index, encoded, leaf, false)))
-                    .bytes();
+            if let Some(entry) = filter::select(filter, index, encoded, leaf, find_key) {
+                bytes += records.push_mut(SinkRecord::entry(entry)).bytes();
             }
             end = index + 1;
             if bytes > bytes_max {

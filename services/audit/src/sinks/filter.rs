@@ -1,18 +1,51 @@
 //! Filters that select which audit records a sink receives.
 
 use merkle_log::{Leaf, Outcome};
-use model::SinkFilter;
+use model::{Key, SinkFilter};
+use model_types::KeyId;
 use model_types::limits::SINK_TEXT_MAX;
 use model_types::text::is_plain_line;
 use pipeline::Error;
-use values::Patch;
+use values::{AuditEntry, Patch};
 
 use values::audit;
 
-pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
+/// Looks up a key in the current state.
+pub(super) type KeyLookup<'a> = &'a dyn Fn(KeyId) -> Option<Key>;
+
+/// Returns what a sink with this filter receives of a record, if anything.
+pub(super) fn select(
+    filter: &SinkFilter,
+    index: u64,
+    encoded: &[u8],
+    mut leaf: Leaf,
+    find_key: KeyLookup<'_>,
+) -> Option<AuditEntry> {
+    if !passes(filter, &leaf) {
+        return None;
+    }
+    if filter.keys.is_empty() {
+        return Some(AuditEntry::of(index, encoded, leaf, false));
+    }
+    // A record that involves many keys omits their names.
+    for used in leaf.keys.iter_mut().filter(|used| used.name.is_empty()) {
+        if let Some(key) = used.id.map(KeyId).and_then(find_key) {
+            let former = key.former_name().filter(|name| filter.keys.contains(&name.to_string()));
+            used.name = former.unwrap_or(&key.name).to_string();
+        }
+    }
+    let mut entry = passes(filter, &leaf).then(|| AuditEntry::of(index, encoded, leaf, false))?;
+    entry.restrict_to_keys(|key| {
+        filter.keys.contains(&key.id)
+            || key.name.as_ref().is_none_or(|name| filter.keys.contains(name))
+    });
+    Some(entry)
+}
+
+fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |terms: &[String], term: &str| terms.is_empty() || terms.iter().any(|it| it == term);
-    // An audit record that involves many keys omits their names. Treat an unnamed key as matching
-    // the filter, because delivering an extra record is better than missing one.
+    // A key whose name is unknown matches, because delivering an extra record is better than
+    // missing one.
     let is_wanted = |key: &merkle_log::KeyUse| {
         key.name.is_empty()
             || has(&filter.keys, &key.name)

@@ -29,7 +29,7 @@ impl Fixture {
     }
 
     /// Creates the sink `s`, which writes to the file `s`.
-    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> audit::Sink {
+    pub(super) fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> audit::Sink {
         self.create_sink(json!({
             "id": "s", "kind": "file", "options": {"path": "s"}, "position": position, "filter": filter,
         }))
@@ -51,7 +51,7 @@ impl Fixture {
 
     /// Runs delivery, as after a restart, until the stored position is at the end of the log. Returns all records
     /// in the file.
-    fn deliver(&self) -> Vec<Value> {
+    pub(super) fn deliver(&self) -> Vec<Value> {
         let sink_positions = SinkPositions::default();
         let caught_up = async {
             while self.stored_sink().position() < self.size() {
