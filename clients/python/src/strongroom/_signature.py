@@ -2,9 +2,11 @@
 
 from dataclasses import dataclass
 
-from ._encoding import decode, given_fields
+from ._encoding import given_fields, reader
 from .models import Scheme, Sign, Signature, Verified, Verify
 from .problems import Problem
+
+from_base64 = reader(bytes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +22,7 @@ class SignatureAnswer:
 
     def to(self, item: Sign) -> Signature:
         """The signature that `item` asked for."""
-        signature = self.signature.encode() if item.encoding == "jws" else decode(bytes, self.signature)
+        signature = self.signature.encode() if item.encoding == "jws" else from_base64(self.signature)
         return Signature(signature, self.key, self.version, self.scheme, self.receipt, self.public_key)
 
 
