@@ -29,6 +29,7 @@ from strongroom import AsyncClient, Client, Decrypt, Encrypt, Problem, Verify, V
 from strongroom._request import Request
 
 SIZES = {"64 B": bytes(64), "64 KiB": bytes(65_536)}
+IMPORTS = ["import http.client, json", "from strongroom import Client"]
 BATCH_ITEMS = 1000
 ROW_SECONDS = 0.1
 """The wall time of one round of a row."""
@@ -234,9 +235,9 @@ def print_batch_items(node: Node, client: Client) -> None:
 def print_start(node: Node) -> None:
     """Compare the import, and a new client with and without its first call, with those of `http.client`."""
 
-    def import_seconds(module: str) -> float:
+    def import_seconds(program: str) -> float:
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        subprocess.run([sys.executable, "-c", f"import {module}"], check=True)
+        subprocess.run([sys.executable, "-c", program], check=True)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
@@ -251,9 +252,7 @@ def print_start(node: Node) -> None:
             client.whoami()
 
     rows = {
-        "start of Python and import": [
-            min(map(import_seconds, [it] * 5)) for it in ["http.client, json", "strongroom"]
-        ],
+        "start of Python and import": [min(map(import_seconds, [it] * 5)) for it in IMPORTS],
         "new client": cpu_seconds([partial(plain, []), node.client], calls=20),
         "new client and first call": cpu_seconds([partial(plain, [Request.read("/v1/auth/self")]), first_call]),
     }

@@ -40,7 +40,7 @@ def application(_environment: object, start_response: Callable[..., object]) -> 
 
 ACTIONS: dict[str, Callable[[], object]] = {
     "patch": lambda: importlib.import_module("gevent.monkey").patch_all(),
-    "import": lambda: importlib.import_module("strongroom"),
+    "import": lambda: importlib.import_module("strongroom").Client,
     "create": client,
     "call": lambda: client().encrypt("alone", b"row"),
 }

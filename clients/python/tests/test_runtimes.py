@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -98,9 +99,10 @@ def test_other_event_loops(authority: trustme.CA, ca: str, node: Node, backend: 
     assert (len(hung.seen), len(node.seen)) == (1, 4)
 
 
-def test_the_import_loads_no_event_loop(variables: dict[str, str]) -> None:
-    program = "import strongroom, sys; print(*sys.modules.keys() & {'anyio', 'asyncio'})"
-    assert subprocess.check_output([sys.executable, "-c", program], env=variables).split() == []
+def test_the_blocking_client_loads_no_event_loop(variables: dict[str, str]) -> None:
+    program = "import strongroom, sys; strongroom.Client().encrypt('k', b'a'); print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", program], env=variables, text=True).split()
+    assert {"anyio", "asyncio", "ssl"} & set(modules) == {"ssl"}
 
 
 @pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
@@ -120,3 +122,21 @@ def test_2000_concurrent_calls_make_2000_requests(environment: dict[str, str], k
             with ThreadPoolExecutor(500) as threads:
                 list(threads.map(client.encrypt, [key] * 2000, [b"row"] * 2000))
         assert len(list(client.api.search_audit(key=key, action="encrypt"))) == 2000
+
+
+def test_a_node_that_works_through_a_queue_is_not_hung(authority: trustme.CA, ca: str) -> None:
+    """The last of 100 requests waits for twice the `attempt_timeout`, while the earlier ones are answered."""
+    one_at_a_time = threading.Lock()
+
+    def slowly(seen: Seen) -> Script:
+        with one_at_a_time:
+            time.sleep(0.04)
+        return echo(seen)
+
+    async def gather(address: str) -> None:
+        async with AsyncClient(address, cacert=ca, attempt_timeout=2) as client:
+            await asyncio.gather(*(client.encrypt("k", b"row") for _ in range(100)))
+
+    with running(authority, slowly) as node:
+        asyncio.run(gather(node.address))
+        assert len(node.seen) == 100
