@@ -27,7 +27,6 @@ pub mod sign;
 pub mod signed;
 pub mod sigv4;
 pub mod stack;
-pub mod stream;
 pub mod tag;
 pub mod wrapped;
 pub mod x509;
