@@ -12,7 +12,7 @@ use crate::{CliError, GlobalOptions};
 pub enum Command {
     /// Sign claims and print the token, using the `kid` and `alg` published in the JWKS
     ///
-    /// Requires the policy action `sign`, and with `--version` or `--typ` also `show_public_key`.
+    /// Requires the policy action `sign`.
     Sign(sign::Sign),
     /// Check a token's signature, lifetime, issuer and audience, and print its claims
     ///

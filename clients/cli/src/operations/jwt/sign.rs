@@ -3,11 +3,9 @@
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, ValueHint};
 use serde_json::{Map, Value, json};
-use wire::{Code, Encoding, Scheme, SignJwt, SignedJwt, Span, Time};
+use wire::{SignJwt, SignedJwt, Span, Time};
 
 use super::decode_part;
 use crate::display::target::STDIO_PATH;
@@ -38,70 +36,19 @@ pub struct Sign {
 
 impl Sign {
     pub(super) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
+        let mut headers = Map::new();
+        if self.typ != DEFAULT_TYPE {
+            headers.insert("typ".into(), self.typ.into());
+        }
+        let claims = read_claims(&self.claims)?;
         let body =
-            SignJwt { claims: read_claims(&self.claims)?, ttl: self.ttl, ..SignJwt::default() };
-        let mut claims = body.clone().into_claims(Time::now()).map_err(CliError::local)?;
-        let client = global.client()?;
-        let has_options = self.version.is_some() || self.typ != DEFAULT_TYPE;
-        let SignedJwt { jwt: token, version } = if has_options {
-            if !claims.contains_key("iss")
-                && let Some(issuer) = default_issuer(&client, global.namespace_name()).await?
-            {
-                claims.insert("iss".into(), issuer.into());
-            }
-            self.assemble(&client, claims).await?
-        } else {
-            client.sign_jwt(&self.key, &body).await?
-        };
+            SignJwt { claims, ttl: self.ttl, version: self.version, headers, omit_issuer: false };
+        // Invalid claims are a local error, with its own exit code.
+        body.clone().into_claims(Time::now()).map_err(CliError::local)?;
+        let SignedJwt { jwt: token, version } = global.client()?.sign_jwt(&self.key, &body).await?;
         let header = Value::from(token.split('.').next().and_then(decode_part).unwrap_or_default());
         let response = json!({"token": token, "kid": header["kid"], "alg": header["alg"], "key": self.key, "version": version});
         global.show(&response, |_| token)
-    }
-
-    /// Builds the token here, for the options that the route for JWTs lacks.
-    async fn assemble(
-        &self,
-        client: &client::Client,
-        claims: Claims,
-    ) -> Result<SignedJwt, CliError> {
-        let Self { key, version, typ, .. } = self;
-        let wire::PublicKey { version, jwk, .. } = client.public_key(key, *version).await?;
-        let (Some(alg), Some(kid)) = (jwk.get("alg"), jwk.get("kid")) else {
-            return Err(CliError::Rejected(format!(
-                "{key} has no JWS algorithm: it must be a signing key"
-            )));
-        };
-        let parts = [json!({"alg": alg, "kid": kid, "typ": typ}), claims.into()];
-        let input = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        // Sign with an explicit key version and scheme, so that the signature matches the JWT
-        // header even if the key is rotated concurrently.
-        let item = wire::Sign {
-            message: Some(input.clone().into_bytes().into()),
-            scheme: Scheme::from_rsa_jws(alg),
-            encoding: Some(Encoding::Jws),
-            version: Some(version),
-            ..wire::Sign::default()
-        };
-        let signed = client.sign(key, &item).await?;
-        Ok(SignedJwt { jwt: format!("{input}.{}", signed.signature), version })
-    }
-}
-
-/// The `iss` that the route for JWTs would add.
-async fn default_issuer(
-    client: &client::Client,
-    namespace: &str,
-) -> Result<Option<String>, CliError> {
-    let mut path = "/.well-known/openid-configuration".to_owned();
-    if namespace != model_types::Namespace::DEFAULT {
-        path = format!("/v1/namespaces/{namespace}{path}");
-    }
-    match client.call::<wire::OpenidConfiguration>(client::Request::get(path)).await {
-        Ok(document) => Ok(Some(document.value.issuer)),
-        Err(error) if error.code() == Some(Code::NotFound) => Ok(None),
-        // A proxy may forward only `/v1/`, and respond with its own page.
-        Err(client::Error::Protocol { .. }) => Ok(None),
-        Err(error) => Err(error.into()),
     }
 }
 
