@@ -130,6 +130,9 @@ impl Command {
                 let status = cli::Status { check, stale: true, config: None };
                 block_on(status::run(status, &config, global))
             }
+            Self::Cluster(command @ cli::Command::Operation(_)) => {
+                shared::block_on_one_thread(cli::run(command, global))
+            }
             Self::Cluster(command) => block_on(cli::run(command, global)),
         }
     }

@@ -20,7 +20,7 @@ mod unhandled;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::{CommandFactory, Parser};
 use model_types::LongWait;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
@@ -41,6 +41,16 @@ struct Arguments {
     command: Command,
 }
 
+/// The cryptographic commands alone. Scripts run them in loops, and building the parser of all
+/// commands would take a third of their time.
+#[derive(Debug, Parser)]
+struct OperationArguments {
+    #[command(flatten)]
+    global: cli::GlobalOptions,
+    #[command(subcommand)]
+    command: cli::OperationCommand,
+}
+
 fn main() -> ExitCode {
     // Commands hold tokens and private keys, so disable core dumps. `server` warns if this fails.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
@@ -49,13 +59,16 @@ fn main() -> ExitCode {
     {
         LongWait::set_divisor(divisor);
     }
-    let parsed = program().try_get_matches().and_then(|mut matches| {
-        Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut program()))
-    });
+    let parsed = match OperationArguments::try_parse() {
+        Ok(OperationArguments { global, command }) => {
+            Ok(Arguments { global, command: Command::Cluster(cli::Command::Operation(command)) })
+        }
+        Err(_) => Arguments::try_parse(),
+    };
     let written = match parsed {
         Err(error) => {
-            // Help or a usage error must be printed, so parse again with the grouped help layout.
-            // The first parse omits that layout because it is too slow to build on every run.
+            // Help or a usage error must be printed, so parse again with the examples and the
+            // grouped layout, which are too slow to build on every run.
             let program = help::with_command_groups(program());
             let program = if error.use_stderr() { cli::with_plain_usage(program) } else { program };
             return commands::usage(&program.try_get_matches().err().unwrap_or(error));

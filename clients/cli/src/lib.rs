@@ -59,6 +59,7 @@ pub use global::{GlobalOptions, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
 pub use key::Command as KeyCommand;
 pub use key::recover::{Recover, Recovery};
+pub use operations::OperationCommand;
 pub use status::{LocalNode, Status};
 
 #[derive(Debug, Subcommand)]
@@ -86,53 +87,8 @@ pub enum Command {
     Ca(Box<ca::Command>),
     /// Print a one-time link that signs a browser in to the web console
     Console,
-    /// Encrypt a file or a pipe of any size
-    ///
-    /// Requires the policy action `make_data_key`, not `encrypt`.
-    Encrypt(operations::file::Encrypt),
-    /// Decrypt a file that `encrypt` wrote, an envelope, or a ciphertext from the API
-    ///
-    /// Requires the policy action `decrypt`.
-    Decrypt(operations::file::Decrypt),
-    /// Re-encrypt ciphertexts or files under a key's primary version, or under another key
-    ///
-    /// Requires the policy actions `reencrypt_from` on the old key and `reencrypt_to` on the new
-    /// one, or `decrypt` and `encrypt` if files get a new data key. Rewriting files also requires
-    /// `show_key`, or `list_keys` without `--key`.
-    Reencrypt(operations::reencrypt_files::Reencrypt),
-    /// Generate a data key, and encrypt it under a key
-    DataKey(operations::ciphertext::DataKey),
-    /// Generate a key pair, and encrypt its private key under a key
-    DataKeyPair(operations::agreement::DataKeyPair),
-    /// Sign a file or a pipe
-    Sign(operations::signing::Sign),
-    /// Verify a signature; exits with 2 if it is not valid
-    Verify(operations::signing::Verify),
-    /// Create JSON Web Tokens
-    #[command(subcommand)]
-    Jwt(operations::jwt::Command),
-    /// Compute the MAC of a file or a pipe
-    Mac(operations::signing::Mac),
-    /// Verify a MAC; exits with 2 if it is not valid
-    VerifyMac(operations::signing::VerifyMac),
-    /// Compute the digest of a file or a pipe
-    Hash(operations::signing::Hash),
-    /// Compute a shared secret with another party's public key
-    Agree(operations::agreement::Agree),
-    /// Generate a shared secret and its KEM ciphertext
-    Encapsulate(operations::agreement::Encapsulate),
-    /// Recover a shared secret from its KEM ciphertext
-    Decapsulate(operations::agreement::Decapsulate),
-    /// Derive a key from a key and a context
-    Derive(operations::agreement::Derive),
-    /// Encrypt with a raw AES key, in a block cipher mode of your choice
-    RawEncrypt(operations::raw::Encrypt),
-    /// Decrypt with a raw AES key
-    RawDecrypt(operations::raw::Decrypt),
-    /// Wrap key material, or a key of the cluster, under a key
-    Wrap(operations::wrapping::Wrap),
-    /// Unwrap key material
-    Unwrap(operations::wrapping::Unwrap),
+    #[command(flatten)]
+    Operation(OperationCommand),
     /// Log in and save the session; uses a browser by default
     Login(Box<access::login::Login>),
     /// End the login session
@@ -212,8 +168,6 @@ pub enum Command {
     /// The Strongroom cluster must not depend on the Kubernetes cluster whose Secrets it protects.
     #[command(name = "k8s-kms")]
     K8sKms(kubernetes::Options),
-    /// Print random bytes
-    Random(operations::random::Random),
     /// Measure throughput and latency
     Bench(bench::Bench),
     /// Print the completion script for a shell
@@ -246,27 +200,7 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Inventory(options) => options.run(&global).await,
             Command::Ca(command) => ca::run(*command, &global).await,
             Command::Console => console::print_link(&global).await,
-            Command::Encrypt(encrypt) => operations::file::encrypt(encrypt, &global).await,
-            Command::Decrypt(decrypt) => operations::file::decrypt(decrypt, &global).await,
-            Command::Reencrypt(reencrypt) => {
-                operations::ciphertext::reencrypt(reencrypt, &global).await
-            }
-            Command::DataKey(data_key) => operations::ciphertext::data_key(data_key, &global).await,
-            Command::DataKeyPair(pair) => operations::agreement::data_key_pair(pair, &global).await,
-            Command::Sign(sign) => operations::signing::sign(sign, &global).await,
-            Command::Verify(verify) => operations::signing::verify(verify, &global).await,
-            Command::Jwt(command) => command.run(&global).await,
-            Command::Mac(mac) => operations::signing::mac(mac, &global).await,
-            Command::VerifyMac(verify) => operations::signing::verify_mac(verify, &global).await,
-            Command::Hash(hash) => operations::signing::hash(hash, &global).await,
-            Command::Agree(agree) => operations::agreement::agree(agree, &global).await,
-            Command::Encapsulate(new) => operations::agreement::encapsulate(new, &global).await,
-            Command::Decapsulate(old) => operations::agreement::decapsulate(old, &global).await,
-            Command::Derive(derive) => operations::agreement::derive(derive, &global).await,
-            Command::RawEncrypt(encrypt) => encrypt.run(&global).await,
-            Command::RawDecrypt(decrypt) => decrypt.run(&global).await,
-            Command::Wrap(wrap) => operations::wrapping::wrap(wrap, &global).await,
-            Command::Unwrap(unwrap) => operations::wrapping::unwrap(unwrap, &global).await,
+            Command::Operation(operation) => operation.run(&global).await,
             Command::Login(login) => login.run(&global).await,
             Command::Migrate(command) => command.run(&global).await,
             Command::Logout => access::login::logout(&global).await,
@@ -296,7 +230,6 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Audit(command) => audit_log::run(*command, &global).await,
             Command::Report(report) => report.run(&global).await,
             Command::K8sKms(options) => options.run(&global).await,
-            Command::Random(random) => operations::random::run(random, &global).await,
             Command::Bench(bench) => bench::run(bench, &global).await,
             Command::Completions { shell } => completions(shell, own_commands()),
             Command::ManPages { directory } => man_pages(&directory, own_commands()),

@@ -56,9 +56,6 @@ pub(crate) fn run(Server { config: file, exit_with_dev, sysexits }: &Server) -> 
     if let Err(error) = set_dumpable_behavior(behavior) {
         tracing::warn!(%error, "core dumps cannot be turned off");
     }
-    // The allocator asks for huge pages, which would more than double an idle node's memory. They
-    // only affect speed and size, so a kernel that rejects this call is no problem.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let code = block_on(server::run(config, *sysexits, panicked));
     logging::shutdown();
     code

@@ -86,7 +86,19 @@ pub(super) fn exit_code_with(sysexits: Sysexits, outcome: Result<(), CommandErro
 }
 
 pub(super) fn block_on(future: impl Future<Output = ExitCode>) -> ExitCode {
-    match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    run_on(tokio::runtime::Builder::new_multi_thread(), future)
+}
+
+/// For a short command, which would spend more time on starting and waking workers than they save.
+pub(super) fn block_on_one_thread(future: impl Future<Output = ExitCode>) -> ExitCode {
+    run_on(tokio::runtime::Builder::new_current_thread(), future)
+}
+
+fn run_on(
+    mut runtime: tokio::runtime::Builder,
+    future: impl Future<Output = ExitCode>,
+) -> ExitCode {
+    match runtime.enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(future);
             // Dropping the runtime would wait forever for blocked threads.
