@@ -10,6 +10,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from strongroom import CacheLimits, EnvelopeItem, problems
 from strongroom._envelope_format import wrapped_key
+from strongroom._rewrap_memo import shared_result
+from strongroom.models import Ciphertext, Reencrypt
 
 HOUR = timedelta(hours=1)
 
@@ -160,3 +162,14 @@ def test_rewrapping_keeps_shared_keys_shared(cluster: Any) -> None:
         cluster.envelopes().rewrap(key, rows[0], aad=b"aad")
     results = cluster.envelopes().rewrap_many(EnvelopeItem(key, row, b"aad") for row in (rows[0], b"", new[0]))
     assert list(map(type, results)) == [problems.WrongState, problems.CryptographicFailure, bytes]
+
+
+def test_a_restored_cluster_gets_no_earlier_rewrap_of_the_same_version() -> None:
+    request = Reencrypt(b"\1" * 94)
+    results = [b"\1\1" + bytes(20) + bytes([number]) * 72 for number in range(3)]
+    responses = [
+        Ciphertext(result, "a", 0, cluster=cluster)
+        for result, cluster in zip(results, ["old", "old", "restored"], strict=True)
+    ]
+    stored = [shared_result(["kms"], request, response) for response in responses]
+    assert stored == [results[0], results[0], results[2]]

@@ -65,6 +65,12 @@ impl Dispatcher<Services> {
         self.node().local.lineage()
     }
 
+    /// The id of this cluster, which a restore or a recovery changes.
+    pub fn cluster_id(&self) -> Result<Option<model_types::ClusterId>, GatewayError> {
+        let cluster = self.node().local.read(|view| model::view::cluster(view));
+        Ok(cluster.map_err(Error::from)?.map(|cluster| cluster.id))
+    }
+
     /// The address at which a member serves the native API.
     pub fn api_address(&self, node: NodeId) -> Option<String> {
         self.node().api_address(node)

@@ -63,7 +63,9 @@ pub(crate) async fn reencrypt(
         })
     })?;
     let results = dispatcher.dispatch(&call.request, &Reencrypt { name, items }).await?;
-    form.json(results, to_ciphertext, &call)
+    let cluster = dispatcher.cluster_id()?.map(|id| id.to_string());
+    let with_cluster = |result| Ciphertext { cluster: cluster.clone(), ..to_ciphertext(result) };
+    form.json(results, with_cluster, &call)
 }
 
 /// Decrypts with the key that the URL path names.
@@ -255,7 +257,13 @@ fn secret_len(secret: &SecretOutput) -> usize {
 fn to_ciphertext(
     OperationResult { bytes, key, version, is_compromised, .. }: OperationResult,
 ) -> Ciphertext {
-    Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
+    Ciphertext {
+        ciphertext: bytes.into(),
+        key,
+        version: version.0,
+        compromised: is_compromised,
+        cluster: None,
+    }
 }
 
 /// An upper bound on the JSON size of an operation's result, given the lengths of its payload and

@@ -215,6 +215,10 @@ pub struct Ciphertext {
     /// Set by `reencrypt` if the key or version of the original ciphertext is compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
+    /// Set by `reencrypt`: the id of the cluster. After a restore, the same `version` can have
+    /// other key material, so reuse an earlier result only if it came from the same cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
 }
 
 /// A decrypted value.

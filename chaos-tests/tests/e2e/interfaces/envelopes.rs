@@ -173,6 +173,8 @@ async fn a_list_of_ciphertexts_has_no_size_limit() {
         test "$(wc -l < new)" = 2500
         test "$(sort -u new | wc -l)" = 1
         test "$(head -n 1 new)" != "$old"
+        id=$(echo "$old" | strongroom reencrypt --key k -o json | grep -oE '"cluster": "[0-9a-f]{32}"')
+        strongroom cluster status | grep -qF "${id:12:32}"
         cmp <(echo "$old" | strongroom decrypt) <(tail -n 1 new | strongroom decrypt)
     "#;
     shell(&cluster, folder.path(), script).await;

@@ -103,8 +103,8 @@ async fn reencrypt_and_print(
         let items = || batch.iter().map(|(_, ciphertext)| reencrypt.item(ciphertext));
         let mut results = client.reencrypt_batch(key, items().collect()).await?;
         for (item, result) in items().zip(&mut results) {
-            if let Ok(Ciphertext { ciphertext, .. }) = result {
-                *ciphertext = memo.first_result(&item, std::mem::take(ciphertext));
+            if let Ok(new) = result {
+                new.ciphertext = memo.first_result(&item, new);
             }
         }
         bar.inc(batch.len() as u64);

@@ -9,15 +9,16 @@ from collections import OrderedDict
 from contextlib import suppress
 
 from ._envelope_format import header_of
-from .models import Reencrypt
+from .models import Ciphertext, Reencrypt
 
 ENTRIES_MAX = 100_000
 
 _results: OrderedDict[bytes, bytes] = OrderedDict()
 
 
-def shared_result(addresses: list[str], request: Reencrypt, new: bytes) -> bytes:
-    """The wrapped key to store, now that the cluster has answered `request` with `new`."""
+def shared_result(addresses: list[str], request: Reencrypt, response: Ciphertext) -> bytes:
+    """The wrapped key to store, now that the cluster has answered `request`."""
+    new = response.ciphertext
     target = header_of(new)
     if target is None:
         return new
@@ -26,7 +27,8 @@ def shared_result(addresses: list[str], request: Reencrypt, new: bytes) -> bytes
     if (header_of(request.ciphertext), source) == (target, destination):
         return request.ciphertext
     # Clusters that were restored from one backup have the same key ids, but not the same later versions.
-    digest = hashlib.sha256(repr((addresses, request.ciphertext, source, target, destination)).encode()).digest()
+    cluster = response.cluster or addresses
+    digest = hashlib.sha256(repr((cluster, request.ciphertext, source, target, destination)).encode()).digest()
     result = _results.setdefault(digest, new)
     with suppress(KeyError):
         _results.move_to_end(digest)

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use wire::{Bytes64, Reencrypt};
+use wire::{Bytes64, Ciphertext, Reencrypt};
 
 use super::requests::{CONCURRENT_REQUESTS, item_results};
 use super::{Envelopes, check_aad};
@@ -98,12 +98,12 @@ impl Envelopes {
                 refusals.add(request.to_key.as_deref().unwrap_or(key), None, error);
             }
         });
-        let choose = |(request, response): (&Reencrypt, Result<wire::Ciphertext, Error>)| {
-            let new = response?.ciphertext;
-            Ok(if changes_nothing(request, &new) {
+        let choose = |(request, response): (&Reencrypt, Result<Ciphertext, Error>)| {
+            let new = response?;
+            Ok(if changes_nothing(request, &new.ciphertext) {
                 request.ciphertext.clone()
             } else {
-                self.rewraps.first_result(request, new)
+                self.rewraps.first_result(request, &new)
             })
         };
         requests().zip(responses).map(choose).collect()
@@ -144,10 +144,13 @@ struct MemoState {
 
 impl RewrapMemo {
     /// Takes the cluster's response to a request. Returns the first result that had the same
-    /// source, and the same target key, version, `aad` and context.
-    pub fn first_result(&self, request: &Reencrypt, new: Bytes64) -> Bytes64 {
+    /// source, and the same target cluster, key, version, `aad` and context.
+    pub fn first_result(&self, request: &Reencrypt, response: &Ciphertext) -> Bytes64 {
+        let new = response.ciphertext.clone();
         let Some(target) = new.0.first_chunk::<HEADER_BYTES>() else { return new };
-        let id = digest(request, &[target]);
+        // After a restore, the same version number can have other key material.
+        let cluster = response.cluster.as_deref().unwrap_or_default();
+        let id = digest(request, &[cluster.as_bytes(), target]);
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(first) = state.results.get(&id) {
             return first.clone();
@@ -186,4 +189,27 @@ fn parts(request: &Reencrypt) -> [&[u8]; 5] {
 
 fn digest(request: &Reencrypt, target: &[&[u8]]) -> Digest {
     digest_of(&[&parts(request), target].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_result_is_reused_only_for_the_same_version_in_the_same_cluster() {
+        let memo = RewrapMemo::default();
+        let request = Reencrypt { ciphertext: vec![1; 60].into(), ..Reencrypt::default() };
+        for (number, cluster, version, expected) in
+            [(0, "old", 2, 0), (1, "old", 2, 0), (2, "old", 3, 2), (3, "restored", 2, 3)]
+        {
+            let response = Ciphertext {
+                ciphertext: [&[version; HEADER_BYTES][..], &[number]].concat().into(),
+                key: "k".into(),
+                version: version.into(),
+                compromised: false,
+                cluster: Some(cluster.into()),
+            };
+            assert_eq!(memo.first_result(&request, &response).0[HEADER_BYTES], expected);
+        }
+    }
 }

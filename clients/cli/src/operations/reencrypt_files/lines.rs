@@ -251,7 +251,7 @@ impl ReencryptJob<'_> {
                 match result {
                     Ok(output) => {
                         *moved.entry(item.old.clone()).or_default() += 1;
-                        let ciphertext = self.memo.first_result(body, output.ciphertext);
+                        let ciphertext = self.memo.first_result(body, &output);
                         new.push((item.range.clone(), ciphertext));
                     }
                     Err(reason) => {

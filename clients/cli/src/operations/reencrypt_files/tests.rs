@@ -49,7 +49,7 @@ fn decrypted(key: &str, aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, Code> 
 
 fn encrypt_response(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
     let ciphertext = encrypted(key, PRIMARY, &aad.0, plaintext);
-    Ciphertext { ciphertext, key: key.into(), version: PRIMARY, compromised: false }
+    Ciphertext { ciphertext, key: key.into(), version: PRIMARY, compromised: false, cluster: None }
 }
 
 impl KeyApi for Fixture {

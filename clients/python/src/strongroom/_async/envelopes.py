@@ -136,7 +136,7 @@ class AsyncEnvelopes:
         check_key(key)
         envelope, client = copy_bytes("envelope", envelope), self._keys.client
         request = Reencrypt(wrapped_key(envelope), aad, to_key, to_aad, accept_compromised, context, to_context)
-        new = (await client._use(key, "/reencrypt", request, Ciphertext)).ciphertext
+        new = await client._use(key, "/reencrypt", request, Ciphertext)
         return with_wrapped_key(envelope, request.ciphertext, shared_result(client.addresses, request, new))
 
     async def encrypt_many(self, items: Iterable[EnvelopeItem]) -> list[bytes | Problem]:
@@ -193,7 +193,7 @@ class AsyncEnvelopes:
                 if isinstance(response, Problem):
                     results.update(dict.fromkeys(indexes, response))
                     continue
-                new = shared_result(client.addresses, request, response.ciphertext)
+                new = shared_result(client.addresses, request, response)
                 for index in indexes:
                     results[index] = with_wrapped_key(found[index].data, request.ciphertext, new)
 

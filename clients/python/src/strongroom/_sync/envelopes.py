@@ -137,7 +137,7 @@ class Envelopes:
         check_key(key)
         envelope, client = copy_bytes("envelope", envelope), self._keys.client
         request = Reencrypt(wrapped_key(envelope), aad, to_key, to_aad, accept_compromised, context, to_context)
-        new = (client._use(key, "/reencrypt", request, Ciphertext)).ciphertext
+        new = client._use(key, "/reencrypt", request, Ciphertext)
         return with_wrapped_key(envelope, request.ciphertext, shared_result(client.addresses, request, new))
 
     def encrypt_many(self, items: Iterable[EnvelopeItem]) -> list[bytes | Problem]:
@@ -194,7 +194,7 @@ class Envelopes:
                 if isinstance(response, Problem):
                     results.update(dict.fromkeys(indexes, response))
                     continue
-                new = shared_result(client.addresses, request, response.ciphertext)
+                new = shared_result(client.addresses, request, response)
                 for index in indexes:
                     results[index] = with_wrapped_key(found[index].data, request.ciphertext, new)
 

@@ -60,6 +60,8 @@ class Ciphertext:
     """The leaf of the audit log that records this use."""
     compromised: bool = False
     """From reencrypt: the key or the version of the old ciphertext is compromised."""
+    cluster: str | None = field(default=None, compare=False)
+    """From reencrypt: the id of the cluster, which a restore changes."""
 
 
 @dataclass(frozen=True, slots=True)
