@@ -34,6 +34,7 @@ use zeroize::Zeroizing;
 use super::change::at_revision;
 use super::transit::require_on_key;
 use crate::keys::lineage::LineageKey;
+use crate::keys::objects::attributes::names;
 use crate::keys::operations::export::{ExportProtection, check_export};
 use crate::keys::operations::key_access::KeyAccess;
 use crate::keys::operations::select_versions::{UsableVersion, load_version};
@@ -212,6 +213,9 @@ impl KeyService {
                 return Ok(Some(deleted));
             }
             authorize_restore(authz, &change.key)?;
+            for name in names(&attributes.attributes) {
+                authz.check_further_name(&change.key, name)?;
+            }
             if must_be_new
                 && authz.key(&change.key.name)?.is_some_and(|key| !key.is_name_released())
             {

@@ -58,7 +58,7 @@ pub struct AttributeUpdate {
 }
 
 /// The values of the KMIP Name attributes.
-pub(super) fn names(attributes: &[Attribute]) -> impl Iterator<Item = &str> {
+pub(crate) fn names(attributes: &[Attribute]) -> impl Iterator<Item = &str> {
     let names = attributes.iter().filter(|attribute| attribute.is_name());
     names.filter_map(|attribute| attribute.value.text())
 }
