@@ -609,3 +609,12 @@ impl Records for AuthorizationContext<'_> {
         self.view.scan(prefix, after, limit)
     }
 }
+
+#[test]
+fn policies_that_do_not_fit_into_a_leaf_are_counted() {
+    let ids =
+        |count| (0..count).map(|number: usize| format!("{number:015}")).collect::<BTreeSet<_>>();
+    let fitting = RECORDED_POLICY_BYTES_MAX / 16;
+    assert_eq!(recorded_policies(ids(fitting)), Vec::from_iter(ids(fitting)));
+    assert_eq!(recorded_policies(ids(fitting + 3))[fitting..], ["omitted:3"]);
+}

@@ -83,7 +83,7 @@ async fn the_pages_are_typed_word_for_word() {
     // All nodes must have stopped, including the restarted one, which is not a child of `strongroom
     // dev`.
     for port in [8443, 8453, 8463] {
-        std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
+        TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
     let late = shell(directory.path(), "\"$PROGRAM\" dev restart n1")
         .output()
