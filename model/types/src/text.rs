@@ -1,5 +1,5 @@
 //! Detects control and invisible characters in user-supplied text, which could manipulate a
-//! terminal or web page.
+//! terminal or web page, and shortens such text.
 
 /// Whether `text` is a single line without control or invisible characters.
 pub fn is_plain_line(text: &str) -> bool {
@@ -9,6 +9,15 @@ pub fn is_plain_line(text: &str) -> bool {
 /// Like [`is_plain_line`], but also allows line feeds and tabs.
 pub fn is_plain(text: &str) -> bool {
     !text.contains(|character| !matches!(character, '\n' | '\t') && is_control_or_format(character))
+}
+
+/// Limits a text for the audit log to `bytes_max`, and ends it with dots if it was longer.
+pub fn shorten(text: &str, bytes_max: usize) -> String {
+    const MARK: &str = "...";
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    [&text[..text.floor_char_boundary(bytes_max - MARK.len())], MARK].concat()
 }
 
 fn is_control_or_format(character: char) -> bool {

@@ -254,7 +254,7 @@ impl DrillReport {
 
     fn to_record(&self) -> wire::DrillResult {
         let shorten = |failure: &str| {
-            super::shared::shorten(&failure.replace(char::is_control, " "), DRILL_FAILURE_MAX)
+            model_types::text::shorten(&failure.replace(char::is_control, " "), DRILL_FAILURE_MAX)
         };
         wire::DrillResult {
             lineage_id: self.lineage_id.clone(),

@@ -118,15 +118,6 @@ pub(super) fn print_secret(secret: &str) -> Result<(), String> {
     written.map_err(|error| format!("cannot write the output, which is shown only once: {error}"))
 }
 
-/// Limits a text for the audit log to `bytes_max`, and ends it with dots if it was longer.
-pub(super) fn shorten(text: &str, bytes_max: usize) -> String {
-    const MARK: &str = "...";
-    if text.len() <= bytes_max {
-        return text.to_owned();
-    }
-    [&text[..text.floor_char_boundary(bytes_max - MARK.len())], MARK].concat()
-}
-
 /// Formats a shell `export` line for each variable that has a value.
 pub(super) fn export_lines(variables: &[(&str, Option<&str>)]) -> Zeroizing<String> {
     let mut lines = Zeroizing::new(String::with_capacity(4096));

@@ -22,7 +22,7 @@ use trust::{MemberStatement, TrustRoot, auto_join_token_id};
 
 use super::backup_source::Coverage;
 use super::key_counts::KeyCounts;
-use super::shared::{export_lines, print_secret, shorten, text};
+use super::shared::{export_lines, print_secret, text};
 use super::succession_warnings::warnings;
 use crate::config::Config;
 use crate::data_dir::{DataDir, LocalMembership};
@@ -247,7 +247,10 @@ pub(crate) fn plan_successor<R: Records>(
     let mut audit_details = view::signer_details(predecessor.records, &signers).map_err(text)?;
     audit_details.extend(options.audit_details);
     if !options.reason.is_empty() {
-        audit_details.push(("reason".into(), shorten(&options.reason, OPERATOR_REASON_MAX)));
+        audit_details.push((
+            "reason".into(),
+            model_types::text::shorten(&options.reason, OPERATOR_REASON_MAX),
+        ));
     }
     // If the new cluster keeps the old one's credentials, also keep the join token used by the
     // nodes listed in `[bootstrap]`, so that they can rejoin automatically.

@@ -4,7 +4,7 @@ use gateway::requests::{ActivateKey, CompromiseObject, DeactivateObject, Schedul
 use gateway::{CompromiseReport, Services, TypedRequest};
 use model_types::KeyName;
 use model_types::limits::REASON_MAX;
-use model_types::text::is_plain_line;
+use model_types::text::{is_plain_line, shorten};
 use ttlv::Item;
 use ttlv::enums::{revocation, state};
 use ttlv::tag;
@@ -69,7 +69,8 @@ pub(super) async fn revoke(session: &mut Session<'_>, payload: &Item) -> Respons
     let code = given.required(tag::REVOCATION_REASON_CODE)?;
     let message = given.optional::<&str>(tag::REVOCATION_MESSAGE)?;
     // A long message is shortened, because it must not make a revocation fail.
-    let message = message.map(|text| &text[..text.floor_char_boundary(REASON_MAX - 32)]);
+    let message = message.map(|text| shorten(text, REASON_MAX - 32));
+    let message = message.as_deref();
     let fields = [tag::REVOCATION_REASON_CODE.enumeration(code)]
         .into_iter()
         .chain(message.map(|message| tag::REVOCATION_MESSAGE.text(message)));
