@@ -51,7 +51,11 @@ use crate::{Client, Error};
 ///   cached for encryption does not decrypt, because that is another permission.
 /// - Concurrent calls that miss the same entry share one request.
 /// - A call in the last quarter of an entry's life starts its renewal in the background.
-/// - If the cluster refuses any request of these calls, all entries of that key are evicted.
+/// - If the cluster refuses a request of these calls, all entries of that key are evicted. A damaged
+///   ciphertext evicts only those for decryption. The client's other calls evict nothing.
+/// - `max_age` limits the keys that earlier calls requested. A call can always use a key that was
+///   requested after the call began, however long the response took.
+/// - Wait for `max_age` before you give a key's name to another key.
 /// - A forked child uses none of its parent's entries.
 ///
 /// # Errors

@@ -16,6 +16,15 @@ pub(super) struct Refusals<'a> {
     credential: CredentialId,
     is_unauthenticated: bool,
     is_frozen: bool,
+    refused: KeySet<'a>,
+    /// The keys of damaged ciphertexts. A request across keys reports a forbidden key that way, so
+    /// their decryption entries go. Their encryption entries stay, or one damaged row would give each
+    /// later row a data key of its own.
+    undecryptable: KeySet<'a>,
+}
+
+#[derive(Default)]
+struct KeySet<'a> {
     names: HashSet<&'a str>,
     ids: HashSet<[u8; 16]>,
 }
@@ -27,32 +36,32 @@ impl<'a> Refusals<'a> {
             credential,
             is_unauthenticated: false,
             is_frozen: false,
-            names: HashSet::new(),
-            ids: HashSet::new(),
+            refused: KeySet::default(),
+            undecryptable: KeySet::default(),
         }
     }
 
-    /// Notes the error of a request for `key`, unless it only means an outage or an overload.
-    ///
-    /// Even `cryptographic_failure` counts, because a request across keys reports a forbidden key
-    /// that way.
+    /// Notes the error of a request for `key`, unless it means an outage, an overload or a mistake
+    /// in the request.
     pub(super) fn add(&mut self, key: &'a str, wrapped: Option<&[u8]>, error: &Error) {
         let Error::Problem(problem) = error else { return };
-        let is_overloaded = problem.code == Code::RateLimited && problem.subcode.is_some();
-        if problem.status >= 500 || is_overloaded {
+        let unrelated = [Code::RateLimited, Code::InvalidArgument, Code::Malformed, Code::TooLarge];
+        if problem.status >= 500 || unrelated.contains(&problem.code) {
             return;
         }
         self.is_unauthenticated |= problem.code == Code::Unauthenticated;
         self.is_frozen |= problem.code == Code::Frozen;
+        let is_damaged = problem.code == Code::CryptographicFailure;
+        let keys = if is_damaged { &mut self.undecryptable } else { &mut self.refused };
         match parse_key_id(key) {
-            Some(id) => self.ids.insert(id),
-            None => self.names.insert(key),
+            Some(id) => keys.ids.insert(id),
+            None => keys.names.insert(key),
         };
-        self.ids.extend(wrapped.and_then(key_id));
+        keys.ids.extend(wrapped.and_then(key_id));
     }
 
     pub(super) fn evict_from(&self, cache: &KeyCache) {
-        if !(self.names.is_empty() && self.ids.is_empty()) {
+        if !(self.refused.is_empty() && self.undecryptable.is_empty()) {
             cache.evict(|entry| self.covers(entry));
         }
     }
@@ -62,9 +71,20 @@ impl<'a> Refusals<'a> {
         if self.is_unauthenticated && request.credential == self.credential {
             return true;
         }
-        if request.namespace != self.namespace {
-            return false;
-        }
+        request.namespace == self.namespace
+            && (self.is_frozen
+                || self.refused.contains(entry)
+                || (request.wrapped.is_some() && self.undecryptable.contains(entry)))
+    }
+}
+
+impl KeySet<'_> {
+    fn is_empty(&self) -> bool {
+        self.names.is_empty() && self.ids.is_empty()
+    }
+
+    fn contains(&self, entry: &Entry) -> bool {
+        let request = &entry.request;
         // Until its response arrives, an entry knows only the name or the id that it asked for. It
         // may then be any key that was refused under the other form.
         let found = entry.key();
@@ -73,8 +93,7 @@ impl<'a> Refusals<'a> {
         let id = asked_id.or(wrapped.and_then(key_id));
         let asked_name = asked_id.is_none().then_some(&*request.key);
         let name = asked_name.or(found.map(|found| &*found.key_name));
-        self.is_frozen
-            || id.map_or(!self.ids.is_empty(), |id| self.ids.contains(&id))
+        id.map_or(!self.ids.is_empty(), |id| self.ids.contains(&id))
             || name.map_or(!self.names.is_empty(), |name| self.names.contains(name))
     }
 }

@@ -1,6 +1,6 @@
 //! Requests the data keys of new cache entries from the cluster.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::StreamExt;
 use futures_util::stream;
@@ -16,11 +16,40 @@ use crate::{Client, Error, batches};
 /// How many requests one call has in flight.
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
 
+/// The first error of one call that would fail its other requests too. They are not sent, because
+/// each would take its whole deadline.
+#[derive(Default)]
+pub(super) struct Outage(OnceLock<Error>);
+
+impl Outage {
+    pub(super) async fn send<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        if let Some(error) = self.0.get() {
+            return Err(error.clone());
+        }
+        request.await.inspect_err(|error| {
+            let is_about_one_key = matches!(error, Error::Problem(problem)
+                if matches!(problem.code, Code::NotBackedUp | Code::Internal)
+                    || !matches!(problem.status, 401 | 429 | 500..));
+            if !is_about_one_key {
+                self.0.get_or_init(|| error.clone());
+            }
+        })
+    }
+}
+
 /// Completes the entries on a task of their own, so that cancelling the call that created them does
 /// not affect the calls that share them. Either all entries decrypt, or none does.
 pub(super) fn spawn(client: &Client, cache: &Arc<KeyCache>, entries: Vec<Arc<Entry>>) {
     if !entries.is_empty() {
-        let job = FetchJob { client: client.clone(), cache: cache.clone(), entries };
+        let job = FetchJob {
+            client: client.clone(),
+            cache: cache.clone(),
+            entries,
+            outage: Outage::default(),
+        };
         tokio::spawn(async move { job.run().await });
     }
 }
@@ -29,6 +58,7 @@ struct FetchJob {
     client: Client,
     cache: Arc<KeyCache>,
     entries: Vec<Arc<Entry>>,
+    outage: Outage,
 }
 
 impl FetchJob {
@@ -50,7 +80,7 @@ impl FetchJob {
         let first = &entries[0].request;
         let responses = match first.wrapped {
             Some(_) => self.decrypt(entries).await,
-            None => vec![self.create(first).await],
+            None => vec![self.outage.send(self.create(first)).await],
         };
         let mut refusals = Refusals::new(&first.namespace, first.credential);
         for (entry, response) in entries.iter().zip(&responses) {
@@ -84,9 +114,9 @@ impl FetchJob {
         let key = &entries[0].request.key;
         // A request that names its key gets more precise errors.
         let responses = if entries.iter().all(|entry| entry.request.key == *key) {
-            self.client.decrypt_batch(key, items).await
+            self.outage.send(self.client.decrypt_batch(key, items)).await
         } else {
-            self.client.decrypt_any_batch(items).await
+            self.outage.send(self.client.decrypt_any_batch(items)).await
         };
         let cached = |(entry, response): (&Arc<Entry>, Result<Plaintext, Error>)| {
             let Plaintext { plaintext, key: key_name, .. } = response?;

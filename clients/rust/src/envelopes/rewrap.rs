@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use wire::{Bytes64, Ciphertext, Reencrypt};
 
-use super::requests::{CONCURRENT_REQUESTS, item_results};
+use super::requests::{CONCURRENT_REQUESTS, Outage, item_results};
 use super::{Envelopes, check_aad};
 use crate::digest::{Digest, digest_of};
 use crate::formats::envelope::Envelope;
@@ -68,10 +68,11 @@ impl Envelopes {
         let size = |(_, request): &(RequestId<'_>, Reencrypt)| {
             parts(request).iter().map(|part| part.len()).sum::<usize>() * 4 / 3
         };
+        let outage = Outage::default();
         let calls: Vec<_> = requests
             .chunk_by(|((one, _), _), ((other, _), _)| one == other)
             .flat_map(|same_key| batches(same_key, size))
-            .map(|batch| self.rewrap_data_keys(batch))
+            .map(|batch| self.rewrap_data_keys(batch, &outage))
             .collect();
         let results = stream::iter(calls).buffered(CONCURRENT_REQUESTS).concat().await;
         let wrapped: HashMap<_, _> = requests.iter().map(|(id, _)| id).zip(results).collect();
@@ -86,10 +87,12 @@ impl Envelopes {
     async fn rewrap_data_keys(
         &self,
         batch: &[(RequestId<'_>, Reencrypt)],
+        outage: &Outage,
     ) -> Vec<Result<Bytes64, Error>> {
         let (key, _) = batch[0].0;
         let requests = || batch.iter().map(|(_, request)| request);
-        let responses = self.client.reencrypt_batch(key, requests().cloned().collect()).await;
+        let responses =
+            outage.send(self.client.reencrypt_batch(key, requests().cloned().collect())).await;
         let responses = item_results(responses, batch.len());
         self.evict_refused(|refusals| {
             for (request, response) in requests().zip(&responses) {

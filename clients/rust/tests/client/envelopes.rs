@@ -177,6 +177,18 @@ async fn a_refusal_of_any_call_evicts_the_key() {
 }
 
 #[tokio::test]
+async fn only_an_error_that_concerns_all_keys_ends_a_page() {
+    let names: Vec<_> = (0..100).map(|number| number.to_string()).collect();
+    let page: Vec<_> = names.iter().map(|name| item(name, b"x")).collect();
+    for (refusal, requests) in [(Code::Unauthenticated, 32), (Code::WrongState, 100)] {
+        let (node, _, envelopes) = start(&[MockReply::Problem(refusal)], LIMITS).await;
+        let results = envelopes.encrypt_many(&page).await;
+        assert!(results.iter().all(|result| code(result) == Some(refusal)));
+        assert_eq!(node.requests().len(), requests);
+    }
+}
+
+#[tokio::test]
 async fn a_shared_request_outlives_its_caller_and_each_caller_keeps_its_deadline() {
     let (node, client, envelopes) = start(&[MockReply::DataKeys], LIMITS).await;
     let message = item("a", b"x");

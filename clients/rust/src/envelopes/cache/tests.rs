@@ -167,14 +167,13 @@ fn a_refusal_evicts_its_key_under_both_forms() {
 
 #[test]
 fn the_error_decides_what_is_evicted() {
-    let overloaded =
-        Problem { subcode: Some("overloaded".into()), ..Problem::new(Code::RateLimited) };
     // Whether the key, another key, and the key's name in another namespace stay.
     for (problem, expected) in [
-        (overloaded, [true, true, true]),
+        (Problem::new(Code::RateLimited), [true, true, true]),
+        (Problem::new(Code::InvalidArgument), [true, true, true]),
         (Problem::new(Code::NoLeader), [true, true, true]),
         (Problem::new(Code::Forbidden), [false, true, true]),
-        (Problem::new(Code::CryptographicFailure), [false, true, true]),
+        (Problem::new(Code::CryptographicFailure), [true, true, true]),
         (Problem::new(Code::Frozen), [false, false, true]),
         (Problem::new(Code::Unauthenticated), [false, false, false]),
     ] {
@@ -193,6 +192,17 @@ fn the_error_decides_what_is_evicted() {
             "{problem}"
         );
     }
+}
+
+#[test]
+fn a_damaged_ciphertext_evicts_the_decryption_keys() {
+    let fixture = Fixture::new(10, 10);
+    let request = KeyRequest { wrapped: Some(key("a").wrapped.into()), ..fixture.request("a") };
+    let entry = fixture.cache.reserve(&[&request], fixture.start).missing.remove(0);
+    fixture.cache.complete(&entry, Ok(key("a")));
+    assert!(fixture.cache.hit(&request, fixture.start).is_some());
+    fixture.refuse("a", Problem::new(Code::CryptographicFailure));
+    assert!(fixture.cache.hit(&request, fixture.start).is_none());
 }
 
 proptest! {
