@@ -8,12 +8,15 @@ use encoding_rs_io::DecodeReaderBytes;
 use files::FileErrorKind;
 use wire::Bytes64;
 
+use super::decrypt_input::begins_like_envelope;
 use crate::CliError;
 use crate::input::source;
 
 /// Far above the longest ciphertext. Without a limit, a wrong path such as `/dev/zero` would exhaust
 /// memory.
 const LINE_BYTES_MAX: usize = 1 << 20;
+
+const IS_ENVELOPE: &str = "it is an envelope: use `rewrap` of the Python or Rust client for it";
 
 /// Returns each ciphertext with its line number.
 pub(super) fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
@@ -25,7 +28,18 @@ pub(super) fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
 
 fn parse(source: &mut dyn Read, path: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
     let unreadable = |reason: FileErrorKind| CliError::unreadable(reason.with_path(path));
-    let mut reader = BufReader::new(DecodeReaderBytes::new(source));
+    let mut beginning = Vec::new();
+    let read = source.take(LINE_BYTES_MAX as u64).read_to_end(&mut beginning);
+    read.map_err(|error| unreadable(error.into()))?;
+    if beginning.starts_with(MAGIC) {
+        let reason = "files written by `strongroom encrypt` are rewritten in place: name the file \
+             instead of piping it";
+        return Err(CliError::in_file(path, reason));
+    }
+    if begins_like_envelope(&beginning) {
+        return Err(CliError::in_file(path, IS_ENVELOPE));
+    }
+    let mut reader = BufReader::new(DecodeReaderBytes::new(beginning.chain(source)));
     let mut ciphertexts = Vec::new();
     let mut bytes = Vec::new();
     for line in 1.. {
@@ -33,11 +47,6 @@ fn parse(source: &mut dyn Read, path: &Path) -> Result<Vec<(usize, Bytes64)>, Cl
         let mut limited = (&mut reader).take(LINE_BYTES_MAX as u64 + 1);
         if limited.read_until(b'\n', &mut bytes).map_err(|error| unreadable(error.into()))? == 0 {
             break;
-        }
-        if line == 1 && bytes.starts_with(MAGIC) {
-            let reason = "files written by `strongroom encrypt` are rewritten in place: name the \
-                 file instead of piping it";
-            return Err(CliError::in_file(path, reason));
         }
         let line_error =
             |reason: String| CliError::local(format_args!("{}:{line}: {reason}", path.display()));
@@ -50,9 +59,12 @@ fn parse(source: &mut dyn Read, path: &Path) -> Result<Vec<(usize, Bytes64)>, Cl
         for (_, entry) in files::entries(text.trim_start_matches('\u{feff}')) {
             let tip =
                 if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
-            let ciphertext = Bytes64::parse_ciphertext(entry);
-            ciphertexts
-                .push((line, ciphertext.map_err(|reason| line_error(format!("{reason}{tip}")))?));
+            let ciphertext = Bytes64::parse_ciphertext(entry)
+                .map_err(|reason| line_error(format!("{reason}{tip}")))?;
+            if begins_like_envelope(&ciphertext.0) {
+                return Err(line_error(IS_ENVELOPE.to_owned()));
+            }
+            ciphertexts.push((line, ciphertext));
         }
     }
     if ciphertexts.is_empty() { Err(unreadable(FileErrorKind::Empty)) } else { Ok(ciphertexts) }
@@ -91,6 +103,10 @@ mod tests {
         ] {
             let error = parsed(file).unwrap_err();
             assert!(error.contains(cause), "{error}");
+        }
+        let envelope = [&[0, 94, 1, 1][..], &[7; 130]].concat();
+        for file in [Bytes64(envelope.clone()).to_string().into_bytes(), envelope] {
+            assert!(parsed(&file[..]).unwrap_err().contains("it is an envelope"));
         }
         let endless = parsed(io::repeat(0)).unwrap_err();
         assert!(endless.contains("list:1: a line must have at most 1048576 bytes"), "{endless}");

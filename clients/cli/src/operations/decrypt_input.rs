@@ -99,7 +99,7 @@ impl DecryptInput {
 
 /// Returns whether the bytes begin with a length and a wrapped 256-bit key of exactly that length.
 /// Envelopes have no magic bytes, but fewer than one in a billion RSA ciphertexts pass this test.
-fn begins_like_envelope(bytes: &[u8]) -> bool {
+pub(super) fn begins_like_envelope(bytes: &[u8]) -> bool {
     let wrapped_key = bytes
         .split_first_chunk()
         .and_then(|(length, rest)| rest.get(..u16::from_be_bytes(*length).into()));

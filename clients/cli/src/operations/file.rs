@@ -4,6 +4,7 @@
 //! and writes the wrapped data key in front (docs/reference/file-format.md). Output to a pipe cannot be withdrawn:
 //! what a failed `decrypt` has written there is authentic but incomplete.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -49,7 +50,7 @@ pub struct Decrypt {
     aad: String,
     /// The `local_aad` of an envelope, which is not sent to the cluster
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
-    local_aad: String,
+    local_aad: OsString,
     /// The context, which a derived key requires
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     context: String,
@@ -132,7 +133,8 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<
             }
             DecryptInput::Envelope(bytes) => {
                 let cipher = EnvelopeCipher::new(&DataKey::new(plaintext)?);
-                let message = cipher.decrypt(&Envelope::parse(&bytes)?, local_aad.as_bytes())?;
+                let message =
+                    cipher.decrypt(&Envelope::parse(&bytes)?, local_aad.as_encoded_bytes())?;
                 target.write_all(&Zeroizing::new(message))?;
             }
             DecryptInput::Ciphertext(_) => target.write_all(&plaintext)?,
