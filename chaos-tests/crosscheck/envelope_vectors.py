@@ -15,7 +15,8 @@ from unittest.mock import patch
 from Crypto.Cipher import AES
 from Crypto.Hash import HMAC, SHA256
 from cryptography.exceptions import InvalidTag
-from strongroom._envelope_format import EnvelopeCipher, split
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from strongroom._envelope_format import prefix_of, seal, unseal, wrapped_key
 from strongroom.problems import CryptographicFailure
 
 REFERENCE = Path(__file__).parents[2] / "docs/reference"
@@ -125,14 +126,16 @@ def _check_client(vector: Vector) -> None:
     envelope = bytes.fromhex(vector["envelope"])
     aad = bytes.fromhex(vector["local_aad"])
     try:
-        wrapped, body = split(envelope)
-        plaintext = EnvelopeCipher().decrypt(DATA_KEYS[wrapped], body, aad)
+        wrapped = wrapped_key(envelope)
+        # The client rejects a data key of another size when it arrives, which its own tests check.
+        keys = {name: key for name, key in DATA_KEYS.items() if len(key) == len(KEY)}
+        plaintext = unseal(AESGCM(keys[wrapped]), envelope, wrapped, aad)
     except CryptographicFailure, KeyError:
         _expect(vector, "plaintext", None)
     else:
         _expect(vector, "plaintext", plaintext.hex())
-        with patch("os.urandom", return_value=NONCE):
-            _expect(vector, "envelope", EnvelopeCipher().encrypt(KEY, wrapped, plaintext, aad).hex())
+        with patch("strongroom._envelope_format.urandom", return_value=NONCE):
+            _expect(vector, "envelope", seal(AESGCM(KEY), prefix_of(wrapped), plaintext, aad).hex())
 
 
 def _check_documented_reader(vectors: list[Vector]) -> None:

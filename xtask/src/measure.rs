@@ -354,7 +354,10 @@ mod tests {
                 .iter()
                 .any(|word| ["--release", "test", "xtask"].contains(&&**word));
             let has_scenario = measurement.scenario.as_deref().and_then(chaos::read_scenario);
-            let kinds = [has_command, has_scenario.is_some(), !measurement.parts.is_empty()];
+            let is_script = |script: &String| root().join("clients/python").join(script).is_file();
+            let has_script = measurement.python.as_ref().is_some_and(is_script);
+            let kinds =
+                [has_command, has_script, has_scenario.is_some(), !measurement.parts.is_empty()];
             assert_eq!(kinds.iter().filter(|is_kind| **is_kind).count(), 1, "{name}");
             for path in measurement.cargo.iter().filter_map(|word| word.strip_prefix("e2e::")) {
                 let (module, test) = path.rsplit_once("::").expect("e2e::module::test");

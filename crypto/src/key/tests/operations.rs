@@ -152,7 +152,7 @@ fn wrapping_round_trips_and_detects_tampering() {
             combinations += 1;
         }
     }
-    assert_eq!(combinations, 2 + 3 * 2 + 1);
+    assert_eq!(combinations, 2 + 3 * 4 + 1);
     let nothing = key(Algorithm::Aes256Kwp).wrap(Scheme::AesKwp, b"", &bytes(b""));
     assert!(matches!(nothing, Err(CryptoError::Malformed(_))));
 }

@@ -53,7 +53,7 @@ fn a_damaged_or_missing_version_fails_the_drill() {
 #[test]
 fn a_long_failure_is_shortened_between_characters() {
     let report = DrillReport { failure: Some("€".repeat(100)), ..DrillReport::default() };
-    assert_eq!(report.to_record().failure, Some("€".repeat(85)));
+    assert_eq!(report.to_record().failure, Some("€".repeat(84) + "..."));
 }
 
 #[test]
