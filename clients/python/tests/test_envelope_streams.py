@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import gc
+import gzip
 import hashlib
 import io
 import json
@@ -13,8 +14,10 @@ import tarfile
 import tracemalloc
 import zipfile
 from collections.abc import Iterator
+from contextlib import aclosing, closing, suppress
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import anyio
@@ -24,6 +27,7 @@ import trustme
 from strongroom import AsyncClient, CacheLimits, Client, Envelopes
 from strongroom.problems import CryptographicFailure
 
+from .conftest import Connect
 from .key_service import serving
 from .scripted import Script, Seen, refusal, running
 
@@ -184,6 +188,75 @@ def test_closing_while_an_exception_is_handled_completes_the_file(envelopes: Env
             writer.write(b"text")
             writer.close()
     assert envelopes.reader("a", io.BytesIO(sink.getvalue())).read() == b"text"
+
+
+@pytest.mark.parametrize("end", ["wrapper", "closing", "collected wrapper", "collected"])
+def test_a_writer_without_a_block_is_abandoned_with_a_warning(
+    envelopes: Envelopes, caplog: pytest.LogCaptureFixture, end: str
+) -> None:
+    sink = io.BytesIO()
+    with suppress(Interrupted):
+        if end == "wrapper":
+            with io.TextIOWrapper(envelopes.writer("a", sink)):
+                raise Interrupted
+        elif end == "closing":
+            with closing(envelopes.writer("a", sink)):
+                raise Interrupted
+        elif end == "collected wrapper":
+            io.TextIOWrapper(envelopes.writer("a", sink)).write("half")
+        else:
+            envelopes.writer("a", sink).write(b"half")
+    assert [(record.name, record.levelname) for record in caplog.records] == [("strongroom", "WARNING")]
+    with pytest.raises(CryptographicFailure):
+        envelopes.reader("a", io.BytesIO(sink.getvalue()))
+
+
+def test_closing_inside_the_block_leaves_the_decision_to_its_end(envelopes: Envelopes) -> None:
+    sink = io.BytesIO()
+    with suppress(Interrupted), envelopes.writer("a", sink) as writer:
+        writer.close()
+        with pytest.raises(ValueError, match="closed file"):
+            writer.write(b"more")
+        raise Interrupted
+    with pytest.raises(CryptographicFailure):
+        envelopes.reader("a", io.BytesIO(sink.getvalue()))
+
+
+def test_async_writers_tell_a_new_exception_from_an_old_one(address: str, ca: str, envelopes: Envelopes) -> None:
+    cancelled, in_handler = io.BytesIO(), io.BytesIO()
+
+    async def main() -> None:
+        async with AsyncClient(address, cacert=ca) as client:
+            with anyio.CancelScope() as scope:
+                async with aclosing(await client.envelopes().writer("a", cancelled)):
+                    scope.cancel()
+                    await anyio.sleep(0)
+            try:
+                raise Interrupted
+            except Interrupted:
+                await (await client.envelopes().writer("a", in_handler)).aclose()
+
+    asyncio.run(main())
+    assert envelopes.reader("a", io.BytesIO(in_handler.getvalue())).read() == b""
+    with pytest.raises(CryptographicFailure):
+        envelopes.reader("a", io.BytesIO(cancelled.getvalue()))
+
+
+@pytest.mark.parametrize("kind", ["tar", "gzip"])
+def test_a_wrapper_that_cannot_seek_is_read_as_a_stream(
+    envelopes: Envelopes, address: str, connect: Connect, ca: str, kind: str
+) -> None:
+    plaintext = random.Random(1).randbytes(3 * CHUNK)
+    content = encrypted(envelopes, plaintext)
+    member = tarfile.TarInfo("a")
+    member.size = len(content)
+    packed = member.tobuf() + content if kind == "tar" else gzip.compress(content)
+    source: Any = SimpleNamespace(read=io.BytesIO(packed).read)
+    with tarfile.open(fileobj=source, mode="r|") if kind == "tar" else gzip.GzipFile(fileobj=source) as archive:
+        file = archive.extractfile(next(iter(archive))) if isinstance(archive, tarfile.TarFile) else archive
+        reader = connect(address, cacert=ca).envelopes().reader("a", file)
+        assert not reader.seekable()
+        assert (reader.read1(None), reader.read()) == (plaintext[:CHUNK], plaintext[CHUNK:])
 
 
 def test_a_failure_is_final(envelopes: Envelopes) -> None:

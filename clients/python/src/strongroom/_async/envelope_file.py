@@ -3,7 +3,9 @@
 import errno
 import io
 import sys
-from typing import Any
+from contextlib import suppress
+from typing import Any, cast
+lazy import gzip
 
 from .._tasks import AsyncTasks
 
@@ -45,6 +47,18 @@ class AsyncCallerFile:
                 raise BlockingIOError(errno.EAGAIN, "the file accepted no bytes: it must be in blocking mode")
             rest = memoryview(rest)[count:]
         await self.call_optional("drain")
+
+    async def seek_to_end(self) -> int | None:
+        """Return the previous position, or `None` if the file cannot seek."""
+        # A `GzipFile` always claims to be seekable, and consumes its source before it finds out otherwise.
+        source = self._file.fileobj if isinstance(self._file, gzip.GzipFile) else self._file
+        # Wrappers such as the members of a tar file pass these calls on to sources that lack them.
+        with suppress(AttributeError, io.UnsupportedOperation):
+            if await AsyncTasks.result(cast("Any", source).seekable()):
+                position: int = await self.call("tell")
+                await self.call("seek", 0, io.SEEK_END)
+                return position
+        return None
 
     async def call(self, method: str, *arguments: object) -> Any:
         """Call a method of the file."""

@@ -46,10 +46,10 @@ class AsyncEnvelopeReader(AsyncStreamBase):
         """Read `size` bytes, or fewer at the end. Without a size, all the rest."""
         return await self._read(size, None)
 
-    async def read1(self, size: int = -1, /) -> bytes:
+    async def read1(self, size: int | None = -1, /) -> bytes:
         """Read at most `size` bytes, from one chunk."""
         rest = CHUNK_BYTES - self._position % CHUNK_BYTES
-        return await self._read(rest if size < 0 else min(size, rest), None)
+        return await self._read(rest if size is None or size < 0 else min(size, rest), None)
 
     async def readline(self, size: int | None = -1, /) -> bytes:
         """The next line with its line feed, but at most `size` bytes."""
@@ -93,9 +93,7 @@ class AsyncEnvelopeReader(AsyncStreamBase):
 
     async def _verify_end(self) -> None:
         """In a seekable file, which is positioned after the header."""
-        if await self._file.call_optional("seekable"):
-            start = await self._file.call("tell")
-            await self._file.call("seek", 0, io.SEEK_END)
+        if (start := await self._file.seek_to_end()) is not None:
             sealed_size = await self._file.call("tell") - start
             if sealed_size < TAG_BYTES:
                 raise invalid(DAMAGED)

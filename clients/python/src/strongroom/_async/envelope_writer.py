@@ -1,5 +1,6 @@
 """Writes an encrypted file in constant memory."""
 
+import logging
 import os
 import sys
 from collections.abc import Buffer
@@ -14,8 +15,8 @@ from .envelope_file import AsyncCallerFile
 class AsyncEnvelopeWriter(AsyncStreamBase):
     """What `envelopes.writer` returns.
 
-    Only closing it writes the last chunk, without which readers reject the file. Leaving its `with` block by an
-    exception does not, and neither does garbage collection.
+    Readers reject a file without its last chunk, which only a successful end writes: the end of the writer's `with`
+    block without an exception, or outside such a block, closing it while no new exception is active.
     """
 
     def __init__(self, file: AsyncCallerFile, cipher: ChunkCipher) -> None:
@@ -24,13 +25,15 @@ class AsyncEnvelopeWriter(AsyncStreamBase):
         self._buffer = bytearray()
         self._chunks = 0
         self._process = os.getpid()
-        self._is_in_block = False
-        self._is_close_deferred = False
+        self._open_blocks = 0
+        self._is_released = False
+        self._is_wrapper_collected = False
+        self._exception_at_open = sys.exception()
 
     @property
     def closed(self) -> bool:
         """Whether the writer was closed or abandoned."""
-        return self._guard.is_closed or self._is_close_deferred
+        return self._guard.is_closed
 
     def writable(self) -> bool:
         """Always true."""
@@ -62,12 +65,42 @@ class AsyncEnvelopeWriter(AsyncStreamBase):
             await self._file.call_optional("flush")
 
     async def aclose(self) -> None:
-        """Write the last chunk and flush the file. Raises if an earlier write failed."""
-        # A wrapper such as `TextIOWrapper` closes its file even when an exception passes. The block's end decides then.
-        if self._is_in_block and sys.exception() is not None:
-            self._is_close_deferred = True
-        if self.closed:
+        """Write the last chunk and flush the file, or leave that to the end of the writer's `with` block."""
+        # Wrappers and `finally` clauses close a file even when its content is incomplete.
+        if self._open_blocks:
+            self._guard.is_closed = True
+        elif self._is_wrapper_collected:
+            self._abandon("its wrapper was never closed")
+        elif (error := sys.exception()) is not None and error is not self._exception_at_open:
+            self._abandon(f"it was closed during a {type(error).__name__}")
+        else:
+            await self._complete()
+
+    async def __aenter__(self) -> Self:
+        self._guard.check()
+        self._open_blocks += 1
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._open_blocks -= 1
+        if kind is not None:
+            self._release()
+        elif not self._open_blocks:
+            await self._complete()
+
+    def __del__(self) -> None:
+        self._abandon("it was never closed")
+
+    def _dealloc_warn(self, _wrapper: object) -> None:
+        """The wrappers of `io` call this when they are garbage collected, before they close their file."""
+        self._is_wrapper_collected = True
+
+    async def _complete(self) -> None:
+        if self._is_released:
             return
+        self._guard.is_closed = False
         try:
             with self._guard:
                 await self._write_chunk(self._buffer, is_last=True)
@@ -75,21 +108,9 @@ class AsyncEnvelopeWriter(AsyncStreamBase):
         finally:
             self._release()
 
-    async def __aenter__(self) -> Self:
-        self._guard.check()
-        self._is_in_block = True
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._is_in_block = self._is_close_deferred = False
-        if kind is None:
-            await self.aclose()
-        else:
-            self._release()
-
-    def __del__(self) -> None:
+    def _abandon(self, cause: str) -> None:
+        if not self._is_released and os.getpid() == self._process:
+            logging.getLogger("strongroom").warning("an encrypted file is incomplete and cannot be read: %s", cause)
         self._release()
 
     async def _write_chunk(self, plaintext: bytearray | memoryview, *, is_last: bool) -> None:
@@ -101,5 +122,6 @@ class AsyncEnvelopeWriter(AsyncStreamBase):
         await self._file.write(sealed)
 
     def _release(self) -> None:
-        self._guard.is_closed = True
+        self._guard.is_closed = self._is_released = True
+        self._exception_at_open = None
         self._file.release()

@@ -47,10 +47,10 @@ class EnvelopeReader(StreamBase):
         """Read `size` bytes, or fewer at the end. Without a size, all the rest."""
         return self._read(size, None)
 
-    def read1(self, size: int = -1, /) -> bytes:
+    def read1(self, size: int | None = -1, /) -> bytes:
         """Read at most `size` bytes, from one chunk."""
         rest = CHUNK_BYTES - self._position % CHUNK_BYTES
-        return self._read(rest if size < 0 else min(size, rest), None)
+        return self._read(rest if size is None or size < 0 else min(size, rest), None)
 
     def readline(self, size: int | None = -1, /) -> bytes:
         """The next line with its line feed, but at most `size` bytes."""
@@ -94,9 +94,7 @@ class EnvelopeReader(StreamBase):
 
     def _verify_end(self) -> None:
         """In a seekable file, which is positioned after the header."""
-        if self._file.call_optional("seekable"):
-            start = self._file.call("tell")
-            self._file.call("seek", 0, io.SEEK_END)
+        if (start := self._file.seek_to_end()) is not None:
             sealed_size = self._file.call("tell") - start
             if sealed_size < TAG_BYTES:
                 raise invalid(DAMAGED)

@@ -1,6 +1,7 @@
 # Written by generate.py from _async/envelope_writer.py: change that file.
 """Writes an encrypted file in constant memory."""
 
+import logging
 import os
 import sys
 from collections.abc import Buffer
@@ -15,8 +16,8 @@ from .envelope_file import CallerFile
 class EnvelopeWriter(StreamBase):
     """What `envelopes.writer` returns.
 
-    Only closing it writes the last chunk, without which readers reject the file. Leaving its `with` block by an
-    exception does not, and neither does garbage collection.
+    Readers reject a file without its last chunk, which only a successful end writes: the end of the writer's `with`
+    block without an exception, or outside such a block, closing it while no new exception is active.
     """
 
     def __init__(self, file: CallerFile, cipher: ChunkCipher) -> None:
@@ -25,13 +26,15 @@ class EnvelopeWriter(StreamBase):
         self._buffer = bytearray()
         self._chunks = 0
         self._process = os.getpid()
-        self._is_in_block = False
-        self._is_close_deferred = False
+        self._open_blocks = 0
+        self._is_released = False
+        self._is_wrapper_collected = False
+        self._exception_at_open = sys.exception()
 
     @property
     def closed(self) -> bool:
         """Whether the writer was closed or abandoned."""
-        return self._guard.is_closed or self._is_close_deferred
+        return self._guard.is_closed
 
     def writable(self) -> bool:
         """Always true."""
@@ -63,12 +66,42 @@ class EnvelopeWriter(StreamBase):
             self._file.call_optional("flush")
 
     def close(self) -> None:
-        """Write the last chunk and flush the file. Raises if an earlier write failed."""
-        # A wrapper such as `TextIOWrapper` closes its file even when an exception passes. The block's end decides then.
-        if self._is_in_block and sys.exception() is not None:
-            self._is_close_deferred = True
-        if self.closed:
+        """Write the last chunk and flush the file, or leave that to the end of the writer's `with` block."""
+        # Wrappers and `finally` clauses close a file even when its content is incomplete.
+        if self._open_blocks:
+            self._guard.is_closed = True
+        elif self._is_wrapper_collected:
+            self._abandon("its wrapper was never closed")
+        elif (error := sys.exception()) is not None and error is not self._exception_at_open:
+            self._abandon(f"it was closed during a {type(error).__name__}")
+        else:
+            self._complete()
+
+    def __enter__(self) -> Self:
+        self._guard.check()
+        self._open_blocks += 1
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._open_blocks -= 1
+        if kind is not None:
+            self._release()
+        elif not self._open_blocks:
+            self._complete()
+
+    def __del__(self) -> None:
+        self._abandon("it was never closed")
+
+    def _dealloc_warn(self, _wrapper: object) -> None:
+        """The wrappers of `io` call this when they are garbage collected, before they close their file."""
+        self._is_wrapper_collected = True
+
+    def _complete(self) -> None:
+        if self._is_released:
             return
+        self._guard.is_closed = False
         try:
             with self._guard:
                 self._write_chunk(self._buffer, is_last=True)
@@ -76,21 +109,9 @@ class EnvelopeWriter(StreamBase):
         finally:
             self._release()
 
-    def __enter__(self) -> Self:
-        self._guard.check()
-        self._is_in_block = True
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._is_in_block = self._is_close_deferred = False
-        if kind is None:
-            self.close()
-        else:
-            self._release()
-
-    def __del__(self) -> None:
+    def _abandon(self, cause: str) -> None:
+        if not self._is_released and os.getpid() == self._process:
+            logging.getLogger("strongroom").warning("an encrypted file is incomplete and cannot be read: %s", cause)
         self._release()
 
     def _write_chunk(self, plaintext: bytearray | memoryview, *, is_last: bool) -> None:
@@ -102,5 +123,6 @@ class EnvelopeWriter(StreamBase):
         self._file.write(sealed)
 
     def _release(self) -> None:
-        self._guard.is_closed = True
+        self._guard.is_closed = self._is_released = True
+        self._exception_at_open = None
         self._file.release()
