@@ -12,6 +12,7 @@ BODY_MIN = NONCE_BYTES + TAG_BYTES
 PLAINTEXT_MAX = 2**31 - 1 - TAG_BYTES
 """What `cryptography` handles in one call."""
 MODIFIED = "the envelope was modified, or was encrypted with another `local_aad`"
+FILE_MAGIC = b"SRSTREAM"
 HEADER_BYTES = 22
 """A wrapped key starts with the format 1, a cipher suite (1 byte), the key's id (16) and its version (4)."""
 
@@ -21,7 +22,7 @@ def require_cryptography() -> None:
     try:
         from cryptography.hazmat.primitives.ciphers import aead  # noqa: F401, PLC0415
     except ImportError:
-        raise ConfigurationError("envelope encryption needs the package `cryptography`: install it") from None
+        raise ConfigurationError("envelopes need `cryptography`: install this client with its extra `sealed`") from None
 
 
 def seal(cipher: AESGCM, prefix: bytes, plaintext: bytes, aad: bytes) -> bytes:
@@ -42,6 +43,8 @@ def unseal(cipher: AESGCM, envelope: bytes, wrapped: bytes, aad: bytes) -> bytes
 
 def wrapped_key(envelope: bytes) -> bytes:
     """The envelope's wrapped data key."""
+    if envelope.startswith(FILE_MAGIC):
+        raise invalid("the data is an encrypted file, not an envelope: use `reader` to decrypt it")
     end = LENGTH_BYTES + int.from_bytes(envelope[:LENGTH_BYTES])
     if end == LENGTH_BYTES or not 0 <= len(envelope) - end - BODY_MIN <= PLAINTEXT_MAX:
         raise invalid("the data is truncated or is not an envelope")

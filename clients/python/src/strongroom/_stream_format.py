@@ -8,9 +8,8 @@ lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 lazy from cryptography.hazmat.primitives.hashes import SHA256
 lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from ._envelope_format import KEY_BYTES, TAG_BYTES, invalid
+from ._envelope_format import FILE_MAGIC, KEY_BYTES, TAG_BYTES, invalid
 
-MAGIC = b"SRSTREAM"
 START_BYTES, SALT_BYTES, HASH_BYTES = 13, 16, 32
 WRAPPED_MAX = 65536
 CHUNK_BYTES = 65536
@@ -21,12 +20,12 @@ DAMAGED = "the encrypted file is truncated or was modified"
 
 def new_header(wrapped: bytes) -> bytes:
     """A header of format 1, with a new salt."""
-    return MAGIC + b"\x01" + len(wrapped).to_bytes(4) + wrapped + os.urandom(SALT_BYTES)
+    return FILE_MAGIC + b"\x01" + len(wrapped).to_bytes(4) + wrapped + os.urandom(SALT_BYTES)
 
 
 def header_size(start: bytes) -> int:
     """The size of the header that has these first `START_BYTES` bytes."""
-    if len(start) < START_BYTES or not start.startswith(MAGIC):
+    if len(start) < START_BYTES or not start.startswith(FILE_MAGIC):
         raise invalid("the data is truncated or is not an encrypted file")
     if start[8] not in (1, 2):
         raise invalid(f"the encrypted file has format {start[8]}, but this client reads only formats 1 and 2")

@@ -97,5 +97,8 @@ def _suite(kem: str) -> Suite:
     try:
         from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite  # noqa: PLC0415
     except ImportError:
-        raise ConfigurationError("key import and sealed responses need `cryptography` 47 or later") from None
+        raise ConfigurationError(
+            "key import and sealed responses need `cryptography` 47 or later: "
+            "install this client with its extra `sealed`"
+        ) from None
     return Suite(getattr(KEM, kem), KDF.HKDF_SHA256, AEAD.AES_256_GCM)

@@ -8,10 +8,10 @@ from typing import Self
 
 from .. import models
 from .._encoding import without_none
-from .._request import Request
+from .._request import Request, with_receipt
 from .._settings import File, credential_file
 from ..models import LoginMethod, Session
-from ..problems import ConfigurationError
+from ..problems import ConfigurationError, Unauthenticated
 from .caller import Caller
 from .renewal import Renewal
 
@@ -71,7 +71,13 @@ class Sessions(Caller):
         """
         shown = {name: text.strip() for name, text in without_none({"jwt": jwt, "secret": secret}).items()}
         body = without_none({"method": method, "issuer": issuer, "ttl": ttl, **shown})
-        return self._ask(Request.login(body), Session)
+        try:
+            return self._ask(Request.login(body), Session)
+        except Unauthenticated as problem:
+            if method != "machine":
+                raise
+            detail = f"{problem.detail or problem.title}; machine secrets expire, so you may need to create a new one"
+            raise with_receipt(Unauthenticated({**problem.args[0], "detail": detail}), problem.receipt) from None
 
     def logout(self) -> None:
         """End the session that this client uses. A client from `with_login` logs in again at its next call."""
