@@ -4,15 +4,18 @@ import asyncio
 import io
 import os
 import pickle
+import sys
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
-from types import SimpleNamespace
+from types import NoneType, SimpleNamespace
 from typing import Any
 
+import anyio
 import pytest
 import trustme
 
@@ -21,7 +24,7 @@ from strongroom._envelope_format import seal, wrapped_key
 
 from .conftest import Connect
 from .key_service import DISABLED, KeyService, key_id, serving, wait_until
-from .scripted import Script, refusal
+from .scripted import Script, Seen, refusal
 
 HOUR = timedelta(hours=1)
 LIMITS = CacheLimits(max_age=HOUR)
@@ -271,18 +274,22 @@ REFUSED_CALLS: dict[str, Callable[[Client, Any, bytes], object]] = {
     "writer": lambda client, envelopes, stored: envelopes.writer("a", io.BytesIO()),
     "direct": lambda client, envelopes, stored: client.encrypt("a", b""),
     "direct item": lambda client, envelopes, stored: client.decrypt_any_batch([wrapped_key(stored)])[0],
+    "any key": lambda client, envelopes, stored: client.decrypt_any(wrapped_key(stored)),
+    "sealed": lambda client, envelopes, stored: client.data_key_sealed("a", recipient=bytes(32)),
+    "api": lambda client, envelopes, stored: client.api.encrypt("a", {"plaintext": ""}),
+    "call": lambda client, envelopes, stored: client.call("POST", "/v1/namespaces/default/keys/a/encrypt", {"a": 1}),
 }
 
 
 @pytest.mark.parametrize("call", REFUSED_CALLS)
-def test_a_refusal_evicts_all_entries_of_its_key(service: KeyService, blocking: Client, call: str) -> None:
-    envelopes = blocking.envelopes(cache=LIMITS)
+def test_a_refusal_evicts_all_entries_of_its_key(service: KeyService, client: Any, call: str) -> None:
+    envelopes = client.envelopes(cache=LIMITS)
     keys = ["a", key_id("a"), "b"]
     page = [EnvelopeItem(key, envelopes.encrypt(key, b"")) for key in keys]
     envelopes.decrypt_many(page)
     service.refused["a"] = DISABLED
     try:
-        outcome = REFUSED_CALLS[call](blocking, envelopes, page[0].data)
+        outcome = REFUSED_CALLS[call](client, envelopes, page[0].data)
     except problems.WrongState as error:
         outcome = error
     assert isinstance(outcome, problems.WrongState)
@@ -328,9 +335,106 @@ def test_a_response_in_flight_does_not_undo_an_eviction(service: KeyService, blo
         else:
             envelopes.clear_cache(None if cause == "clear" else "a")
         service.responds.set()
-        in_flight.result()
+        assert isinstance(in_flight.exception(), problems.WrongState if cause == "refusal" else NoneType)
     with pytest.raises(problems.WrongState):
         envelopes.encrypt(key_id("a"), b"")
+
+
+@pytest.mark.parametrize(
+    ("code", "status", "decrypts"),
+    [("cryptographic_failure", 422, False), ("invalid_argument", 422, True), ("malformed", 400, True)],
+)
+def test_a_bad_request_does_not_evict_the_keys_for_encryption(
+    service: KeyService, client: Any, code: str, status: int, decrypts: bool
+) -> None:
+    envelopes = client.envelopes(cache=LIMITS)
+    stored = envelopes.encrypt("a", b"")
+    envelopes.decrypt("a", stored)
+    service.refused["a"] = refusal(code, status)
+    assert envelopes.decrypt_many([EnvelopeItem("a", stored, aad=b"other")])[0].code == code
+    assert wrapped_key(envelopes.encrypt("a", b"")) == wrapped_key(stored)
+    assert (envelopes.decrypt_many([EnvelopeItem("a", stored)]) == [b""]) == decrypts
+
+
+def test_a_page_with_a_damaged_row_takes_one_request(service: KeyService, client: Any) -> None:
+    envelopes = client.envelopes(cache=LIMITS)
+    stored = envelopes.encrypt("a", b"")
+    service.refused["x"] = refusal("cryptographic_failure", 422)
+    page = [EnvelopeItem("a", stored), EnvelopeItem("a", stored[:56] + b"x" + stored[57:])]
+    assert list(map(type, envelopes.decrypt_many(page))) == [bytes, problems.CryptographicFailure]
+    assert service.requests == 2
+
+
+@pytest.mark.parametrize("failure", [refusal("internal", 500), refusal("not_backed_up", 503)])
+def test_a_server_error_for_one_key_fails_only_its_items(
+    service: KeyService, client: Any, failure: Script, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # A 503 is otherwise repeated until the deadline.
+    monkeypatch.setattr("strongroom._search.wait", lambda *_: HOUR.total_seconds())
+    envelopes = client.envelopes(cache=LIMITS)
+    page = [EnvelopeItem(key, envelopes.encrypt(key, b""), aad=b"new") for key in "ab"]
+    service.node.script = [lambda seen: failure if "/b/" in seen.path else service(seen)]
+    for good, bad in (envelopes.encrypt_many(page), envelopes.rewrap_many(page)):
+        assert (type(good), bad.code) == (bytes, failure[1]["code"])
+    assert wrapped_key(envelopes.encrypt("b", b"")) == wrapped_key(page[1].data)
+
+
+def test_steady_refusals_make_a_call_ask_again_only_once(service: KeyService, client: Any) -> None:
+    def refuse_another_call(seen: Seen) -> Script:
+        if seen.path.endswith("/encrypt"):
+            return refusal("forbidden", 403)
+        with suppress(problems.Forbidden):
+            client.encrypt("a", b"")
+        return service(seen)
+
+    service.node.script = [refuse_another_call]
+    client.envelopes(cache=LIMITS).encrypt("a", b"")
+    assert [seen.path.split("/")[-1] for seen in service.node.seen] == ["data-key", "encrypt"] * 2
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+def test_a_loop_of_hits_lets_the_renewal_run(
+    service: KeyService, ca: str, clock: SimpleNamespace, backend: str
+) -> None:
+    async def main() -> None:
+        async with AsyncClient(service.node.address, cacert=ca) as client:
+            envelopes = client.envelopes(cache=CacheLimits(max_age=HOUR, max_uses=1_000_000))
+            old = wrapped_key(await envelopes.encrypt("a", b""))
+            clock.monotonic = 3000
+            for _ in range(900_000):
+                if wrapped_key(await envelopes.encrypt("a", b"")) != old:
+                    break
+
+    anyio.run(main, backend=backend)
+    assert service.requests == 2
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+def test_a_request_outlives_its_cancelled_caller(service: KeyService, ca: str, backend: str) -> None:
+    async def main() -> None:
+        async with AsyncClient(service.node.address, cacert=ca) as client:
+            envelopes = client.envelopes(cache=LIMITS)
+            service.responds.clear()
+            async with anyio.create_task_group() as group:
+                group.start_soon(envelopes.encrypt, "a", b"")
+                await anyio.to_thread.run_sync(wait_until, lambda: service.requests)
+                group.cancel_scope.cancel()
+            service.responds.set()
+            await envelopes.encrypt("a", b"")
+
+    anyio.run(main, backend=backend)
+    assert service.requests == 1
+
+
+def test_errors_say_what_to_do(service: KeyService, client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(problems.CryptographicFailure, match=r"an encrypted file.*`reader`"):
+        client.envelopes().decrypt("a", b"SRSTREAM" + bytes(30_000))
+    service.node.script = [refusal("unauthenticated", 401)]
+    with pytest.raises(problems.Unauthenticated, match="machine secrets expire"):
+        client.with_login("machine", secret="old").encrypt("a", b"")
+    monkeypatch.setitem(sys.modules, "cryptography.hazmat.primitives.ciphers", None)
+    with pytest.raises(problems.ConfigurationError, match="extra `sealed`"):
+        client.envelopes()
 
 
 def test_a_compromised_key_is_not_cached(service: KeyService, client: Any) -> None:

@@ -15,6 +15,7 @@ import weakref
 from collections import OrderedDict
 from collections.abc import Hashable, Iterable, Mapping
 from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import NamedTuple
@@ -23,7 +24,7 @@ lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from ._envelope_format import key_id_of, prefix_of
 from ._tasks import AsyncSignal, Signal
-from .problems import Frozen, Problem, StrongroomError
+from .problems import Problem, StrongroomError
 
 USES_MAX = 1_000_000
 """Far below the 2^32 messages that NIST SP 800-38D allows for one AES-GCM key with random nonces."""
@@ -118,9 +119,15 @@ class Fetch:
     """The deadline of the call that sends it."""
     number: int = field(default_factory=lambda: next(order))
     keys: list[CachedKey] = field(default_factory=list)
-    refused: set[Tag] = field(default_factory=set)
+    evicted: set[Tag] = field(default_factory=set)
     """What was evicted while the request was in flight."""
+    refused: set[Tag] = field(default_factory=set)
+    """The part of `evicted` that the responses to other requests caused."""
     error: StrongroomError | None = None
+
+
+current_fetch: ContextVar[Fetch | None] = ContextVar("current_fetch", default=None)
+"""The fetch that this thread or task is sending."""
 
 
 class CachedKey:
@@ -130,19 +137,27 @@ class CachedKey:
     plaintext: bytes
     prefix: bytes
     """The start of the key's envelopes."""
+    id_tags: set[Tag]
+    """The id of the key that wrapped it, if the wrapped key shows one."""
 
     def __init__(self, lookup: Lookup, fetch: Fetch, max_age: float) -> None:
         self.lookup, self.fetch = lookup, fetch
         scope = lookup.scope
-        self.tags = scope.key_tags(lookup.key, key_id_of(lookup.wrapped or b""))
-        self.tags |= {scope.credential_tag(), scope.namespace_tag()}
+        self.tags = {scope.credential_tag(), scope.namespace_tag()}
+        self.add_key_tags(lookup.key, key_id_of(lookup.wrapped or b""))
         self.uses = itertools.count()
         # Both are needed: the monotonic clock stops while the machine is suspended, and the other can be set back.
         self.expires_at = self.renew_at = time.monotonic() + max_age
         self.expires_at_wall = time.time() + max_age
         self.has_arrived = False
         self.arrived_expired = False
+        self.is_renewing = False
         self.problem: Problem | None = None
+
+    def add_key_tags(self, *keys: str | None) -> None:
+        """Make it evictable by these names or ids."""
+        tags = self.lookup.scope.key_tags(*keys)
+        self.tags |= tags if self.lookup.wrapped is None else tags | decryption_tags(tags)
 
     def is_expired(self) -> bool:
         """Whether either clock says so."""
@@ -152,13 +167,16 @@ class CachedKey:
         """Also stops the calls that have reserved a use."""
         self.expires_at = self.renew_at = -math.inf
 
-    def may_serve(self, call_number: int) -> bool:
+    def may_serve(self, call_number: int, *, is_retry: bool) -> bool:
         """Whether a call that has reserved a use may make it now.
 
         A key that has expired on arrival is never cached. It serves only the calls that began before it was requested,
-        as it would without a cache. Otherwise a slow cluster would be asked again and again.
+        as it would without a cache. Otherwise a slow cluster would be asked again and again. If it was refused in
+        flight, those calls must first ask again, but only once: steady refusals of another `aad` must not starve them.
         """
-        return self.has_arrived and (call_number < self.fetch.number if self.arrived_expired else not self.is_expired())
+        if not self.arrived_expired:
+            return self.has_arrived and not self.is_expired()
+        return call_number < self.fetch.number and (is_retry or self.tags.isdisjoint(self.fetch.refused))
 
 
 class KeyCache:
@@ -168,8 +186,10 @@ class KeyCache:
         self._max_age = limits.max_age.total_seconds() if limits else math.inf
         self.max_uses = int(limits.max_uses) if limits else USES_MAX
         self._max_entries = limits.max_entries if limits else 0
+        self.is_enabled = limits is not None
         self._reset()
-        _caches.add(self)
+        if self.is_enabled:
+            _caches.add(self)
 
     def use(self, lookup: LookupTuple, due: set[CachedKey] | None = None) -> CachedKey | None:
         """The key, if it may be used once more. Counts that use, and takes no lock.
@@ -227,14 +247,23 @@ class KeyCache:
             fetch.keys = []
             fetch.done.set()
 
-    def evict(self, tags: set[Tag]) -> None:
+    def evict(self, tags: set[Tag], *, is_refusal: bool = False) -> None:
         """Drop the keys that have one of these tags, including those that are in flight."""
         with self._locked():
             for fetch in self._fetches:
-                fetch.refused |= tags
+                fetch.evicted |= tags
+                if is_refusal and fetch is not current_fetch.get():
+                    fetch.refused |= tags
             for key in {key for tag in tags for key in self._by_tag.get(tag, ())}:
                 key.expire()
                 self._remove(key)
+
+    def id_tags(self, tag: Tag) -> set[Tag]:
+        """The id of one cached key with this tag. The keys under one name all have the same id."""
+        if tag not in self._by_tag:
+            return set()
+        with self._locked():
+            return next((key.id_tags for key in self._by_tag.get(tag, ())), set())
 
     def clear(self) -> None:
         """Drop all keys, including those that are in flight."""
@@ -258,14 +287,14 @@ class KeyCache:
 
     def _joinable(self, lookup: LookupTuple, fetch: Fetch) -> CachedKey | None:
         key = self._pending.get(lookup)
-        if key is None or key.fetch.done.loop != fetch.done.loop or not key.tags.isdisjoint(key.fetch.refused):
+        if key is None or key.fetch.done.loop != fetch.done.loop or not key.tags.isdisjoint(key.fetch.evicted):
             return None
         return key
 
     def _begin(self, lookup: LookupTuple, fetch: Fetch) -> CachedKey:
         key = CachedKey(Lookup._make(lookup), fetch, self._max_age)
         fetch.keys.append(key)
-        if self._max_entries:
+        if self.is_enabled:
             self._pending[lookup] = key
             self._fetches.add(fetch)
         return key
@@ -274,8 +303,10 @@ class KeyCache:
         key.plaintext, key.cipher = response.plaintext, AESGCM(response.plaintext)
         if key.lookup.wrapped is None:
             key.prefix = prefix_of(response.wrapped)
-        key.tags |= key.lookup.scope.key_tags(response.key_name, key_id_of(response.wrapped))
-        key.arrived_expired = key.is_expired() or not key.tags.isdisjoint(key.fetch.refused)
+        key_id = key_id_of(response.wrapped)
+        key.id_tags = key.lookup.scope.key_tags(key_id)
+        key.add_key_tags(response.key_name, key_id)
+        key.arrived_expired = key.is_expired() or not key.tags.isdisjoint(key.fetch.evicted)
         # A slower cluster needs an earlier renewal.
         latency = time.monotonic() - (key.expires_at - self._max_age)
         key.renew_at = key.expires_at - min(max(self._max_age / 4, 2 * latency), self._max_age / 2)
@@ -312,22 +343,25 @@ def normalized(key: str) -> str:
     return key.lower() if key.startswith("id:") else key
 
 
-def is_refusal(error: object) -> bool:
-    """Whether the cluster has rejected a request, as opposed to being overloaded or unavailable."""
-    return isinstance(error, Problem) and 400 <= error.status < 500 and error.status != 429  # noqa: PLR2004
+def decryption_tags(key_tags: set[Tag]) -> set[Tag]:
+    """The tags of only those entries of these keys that decrypt."""
+    return {(*tag, "decrypt") for tag in key_tags}
 
 
-def refused_tags(scope: Scope, problem: Problem, key: str | None, item: object) -> set[Tag]:
-    """What a refusal of an operation may be about: the key that was named, the ciphertext's key, or the target."""
-    if isinstance(problem, Frozen):
-        return {scope.namespace_tag()}
-    return scope.key_tags(key, key_id_of(getattr(item, "ciphertext", b"")), getattr(item, "to_key", None))
+def has_caches() -> bool:
+    """Whether this process caches data keys at all."""
+    return bool(_caches)
+
+
+def cached_ids(tags: set[Tag]) -> set[Tag]:
+    """What `KeyCache.id_tags` returns, for all caches."""
+    return {id_tag for cache in _caches for tag in tags for id_tag in cache.id_tags(tag)}
 
 
 def evict_everywhere(tags: set[Tag]) -> None:
     """Evict from all caches. Tags name their client, so the keys of other clients stay."""
     for cache in _caches:
-        cache.evict(tags)
+        cache.evict(tags, is_refusal=True)
 
 
 def _fork_marker() -> mmap.mmap | bytearray:

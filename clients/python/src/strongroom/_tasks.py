@@ -11,6 +11,7 @@ import weakref
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, ClassVar
+lazy import asyncio
 lazy import inspect
 
 lazy import anyio
@@ -65,6 +66,11 @@ class Tasks:
         return True
 
     @staticmethod
+    def start_detached(work: Callable[[], None]) -> bool:
+        """Start work that must outlive a cancelled caller, and return whether it was started. Threads need none."""
+        return _uses_gevent() and _start(work) is not None
+
+    @staticmethod
     def run_copies(work: Callable[[], None], count: int) -> None:
         """Run `work` that many times at once, or fewer times if the process cannot have more threads."""
         threads = [_start(work) for _ in range(count - 1)]
@@ -79,13 +85,17 @@ class Tasks:
 
     @staticmethod
     def pause() -> None:
-        """Threads are preempted."""
+        """Let other greenlets run. Threads are preempted."""
+        if _uses_gevent():
+            sys.modules["gevent"].sleep(0)
 
 
 class AsyncTasks:
     """Tasks of asyncio or Trio, which are cancelled when their event loop ends."""
 
     _background: ClassVar[weakref.WeakKeyDictionary[object, set[object]]] = weakref.WeakKeyDictionary()
+    _detached: ClassVar[set[object]] = set()
+    """An event loop refers to its tasks only weakly."""
 
     @classmethod
     def start_in_background(cls, work: Callable[[], Coroutine[Any, Any, None]]) -> bool:
@@ -110,6 +120,18 @@ class AsyncTasks:
         sys.modules["trio"].lowlevel.spawn_system_task(run_in_trio)
         return True
 
+    @classmethod
+    def start_detached(cls, work: Callable[[], Coroutine[Any, Any, None]]) -> bool:
+        """Start work that must outlive a cancelled caller, and return whether it was started."""
+        if loop := event_loop():
+            # A task that is cancelled before its first step would not run its `finally` clauses.
+            task = asyncio.Task(work(), loop=loop, context=contextvars.Context(), eager_start=True)
+            cls._detached.add(task)
+            task.add_done_callback(cls._detached.discard)
+        else:
+            sys.modules["trio"].lowlevel.spawn_system_task(work)
+        return True
+
     @staticmethod
     async def run_copies(work: Callable[[], Coroutine[Any, Any, None]], count: int) -> None:
         """Run `work` that many times at once."""
@@ -126,6 +148,11 @@ class AsyncTasks:
     async def pause() -> None:
         """Let other tasks run."""
         await anyio.sleep(0)
+
+
+def _uses_gevent() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
 
 
 def _start(work: Callable[[], None]) -> threading.Thread | None:

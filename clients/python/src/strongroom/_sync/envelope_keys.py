@@ -4,12 +4,14 @@
 import copy
 import itertools
 import logging
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import TypeGuard, cast
 
 from .._envelope_format import KEY_BYTES, invalid, key_id_of
+from .._eviction import is_refusal, refused_tags
 from .._key_cache import (
     CachedKey,
     Fetch,
@@ -18,15 +20,24 @@ from .._key_cache import (
     Lookup,
     LookupTuple,
     Scope,
+    Tag,
+    current_fetch,
     evict_everywhere,
-    is_refusal,
     normalized,
     order,
 )
 from .._request import DataKeyRequest
 from .._tasks import Signal, Tasks
 from ..models import DataKey, Decrypt, Plaintext
-from ..problems import Problem, StrongroomError, Unauthenticated, UnexpectedAnswer, Unreachable
+from ..problems import (
+    InternalError,
+    NotBackedUp,
+    Problem,
+    StrongroomError,
+    Unauthenticated,
+    UnexpectedAnswer,
+    Unreachable,
+)
 from .envelope_refusals import Refusals
 
 CONCURRENCY_MAX = 16
@@ -67,24 +78,27 @@ class DataKeys:
             else:
                 missing.setdefault(lookup, []).append(index)
         if due:
-            self._start_renewal(list(due), is_batch=is_batch)
+            self._start_renewal([key for key in due if not key.is_renewing], is_batch=is_batch)
+            # A loop of cache hits would otherwise never let the renewal run.
+            Tasks.pause()
         parts = split_by_request(missing, self.cache.max_uses)
         for_each(parts, lambda part: self._use_missing(part, use, is_batch=is_batch))
 
     def _use_missing(self, wanted: Wanted, use: Use, *, is_batch: bool) -> None:
         call_number, client, deadline = next(order), self.client, self.client._limits.deadline
         until = time.monotonic() + deadline
-        while True:
+        for attempt in itertools.count():
             fetch = Fetch(Signal(), until)
             reserved = self.cache.reserve(wanted, fetch)
-            self._fetch(client, fetch, is_batch=is_batch)
+            if fetch.keys:
+                self._fetch_detached(client, fetch, is_batch=is_batch)
             wanted, has_progressed = {}, False
             # Keys that have arrived come first, so that they do not expire while the call waits for others.
             for key, items in sorted(reserved, key=lambda reservation: not reservation[0].fetch.done.is_set()):
                 wait_for(key.fetch, until, RETRY_SHARE * deadline)
                 problem = copy.copy(key.problem)
                 for index in items:
-                    if problem or key.may_serve(call_number):
+                    if problem or key.may_serve(call_number, is_retry=attempt > 0):
                         use(index, problem or key)
                         has_progressed = True
                     else:
@@ -109,22 +123,47 @@ class DataKeys:
                 for_each(split_by_request({key.lookup: [index] for index, key in enumerate(keys)}, 1), renew_part)
             except Exception as error:
                 logging.getLogger("strongroom").info("cached data keys were not renewed: %s", error)
+            finally:
+                # Each key gets one renewal. If that fails, the first call after the key's expiry asks again.
+                for key in keys:
+                    key.renew_at = key.expires_at
 
-        # Each key gets one renewal. If that fails, the first call after the key's expiry asks again.
-        if Tasks.start_in_background(renew):
+        # Starting a thread lets other callers run, so the keys are marked first.
+        for key in keys:
+            key.is_renewing = True
+        if keys and not Tasks.start_in_background(renew):
             for key in keys:
-                key.renew_at = key.expires_at
+                key.is_renewing = False
+
+    def _fetch_detached(self, client: Refusals, fetch: Fetch, *, is_batch: bool) -> None:
+        """A request that other calls can share goes on if this call is cancelled."""
+        errors: list[Exception] = []
+
+        def send() -> None:
+            try:
+                self._fetch(client, fetch, is_batch=is_batch)
+            except Exception as error:
+                errors.append(error)
+
+        if not (self.cache.is_enabled and Tasks.start_detached(send)):
+            send()
+        cast("Signal", fetch.done).wait(math.inf)
+        if errors:
+            raise errors.pop()
 
     def _fetch(self, client: Refusals, fetch: Fetch, *, is_batch: bool) -> None:
         results: list[KeyResponse | Problem] = []
+        lookups = [key.lookup for key in fetch.keys]
         try:
-            if lookups := [key.lookup for key in fetch.keys]:
-                results = request_keys(client, lookups, is_batch=is_batch)
+            if lookups:
+                with current_fetch.set(fetch):
+                    results = request_keys(client, lookups, is_batch=is_batch)
                 # If the credential has changed, it is unknown which one the cluster accepted.
                 if (scope := lookups[0].scope) != self.scope():
-                    fetch.refused.add(scope.credential_tag())
+                    fetch.evicted.add(scope.credential_tag())
         except StrongroomError as error:
-            if not concerns_one_key(error):
+            # A batch of decryptions reports the failure of one key in that key's items.
+            if not concerns_one_key(error) or (lookups[0].wrapped and not is_refusal(error)):
                 fetch.error = copy.copy(error)
                 raise
             results = [copy.copy(error)] * len(fetch.keys)
@@ -145,7 +184,8 @@ def split_by_request(wanted: Wanted, max_uses: int) -> list[Wanted]:
 
 def concerns_one_key(error: StrongroomError) -> TypeGuard[Problem]:
     """Whether the items under other keys can still succeed."""
-    return is_refusal(error) and not isinstance(error, Unauthenticated)
+    is_refused = is_refusal(error) and not isinstance(error, Unauthenticated)
+    return is_refused or isinstance(error, NotBackedUp | InternalError)
 
 
 def too_late() -> Unreachable:
@@ -212,13 +252,14 @@ def request_keys(client: Refusals, lookups: list[Lookup], *, is_batch: bool) -> 
     else:
         results = [client._use(first.key, "/decrypt", items[0], Plaintext)]
     # The client has evicted the refused keys by their ids, which a damaged wrapped key does not show.
-    unusable = [
-        lookup.key
-        for lookup, result in zip(lookups, results, strict=True)
-        if (is_refusal(result) if isinstance(result, Problem) else result.compromised)
-    ]
+    unusable: set[Tag] = set()
+    for lookup, result in zip(lookups, results, strict=True):
+        if isinstance(result, Problem):
+            unusable |= refused_tags(first.scope, result, lookup.key)
+        elif result.compromised:
+            unusable |= first.scope.key_tags(lookup.key)
     if unusable:
-        evict_everywhere(first.scope.key_tags(*unusable))
+        evict_everywhere(unusable)
     return [checked_key(lookup, result) for lookup, result in zip(lookups, results, strict=True)]
 
 

@@ -1,16 +1,15 @@
 # Written by generate.py from _async/envelope_refusals.py: change that file.
-"""Evicts cached data keys when the cluster refuses any call of a client or its views."""
+"""Evicts cached data keys when a response to any call of a client or its views makes them unusable."""
 
-from collections.abc import Sequence
-
-from .._key_cache import Scope, Tag, evict_everywhere, is_refusal, refused_tags
+from .._eviction import evicted_tags
+from .._key_cache import Scope, evict_everywhere, has_caches
 from .._request import LOGIN, Answer, Request
-from ..problems import Problem, Unauthenticated
+from ..problems import Unauthenticated
 from .uses import Uses
 
 
 class Refusals(Uses):
-    """The part of the client that watches responses for refusals."""
+    """The part of the client that watches responses for refusals, and for names that pass to another key."""
 
     def _scope(self) -> Scope:
         """Without the content of the credential's files."""
@@ -25,28 +24,6 @@ class Refusals(Uses):
         # A login presents a credential other than this client's.
         if answer.is_unauthenticated() and request.path != LOGIN:
             evict_everywhere({self._scope().credential_tag()})
-        return answer
-
-    def _use[T](self, key: str, verb: str, item: object, kind: type[T]) -> T:
-        try:
-            return super()._use(key, verb, item, kind)
-        except Problem as problem:
-            self._evict_refused(key, [item], [problem])
-            raise
-
-    def _batch[T](self, kind: type[T], key: str | None, verb: str, items: Sequence[object]) -> list[T | Problem]:
-        try:
-            results = super()._batch(kind, key, verb, items)
-        except Problem as problem:
-            self._evict_refused(key, items, [problem] * len(items))
-            raise
-        self._evict_refused(key, items, results)
-        return results
-
-    def _evict_refused(self, key: str | None, items: Sequence[object], results: Sequence[object]) -> None:
-        tags: set[Tag] = set()
-        for item, result in zip(items, results, strict=True):
-            if isinstance(result, Problem) and is_refusal(result) and not isinstance(result, Unauthenticated):
-                tags |= refused_tags(self._scope(), result, key, item)
-        if tags:
+        elif has_caches() and (tags := evicted_tags(self._scope(), request, answer)):
             evict_everywhere(tags)
+        return answer
