@@ -4,7 +4,6 @@ Needs the packages `sqlalchemy` and `cryptography`. docs/using/customer-keys.md 
 """
 
 import uuid
-from contextlib import suppress
 from datetime import timedelta
 
 from sqlalchemy import Engine, ForeignKey, create_engine, delete, select, update
@@ -42,7 +41,9 @@ class Order(Base):
 
     def card_item(self, data: bytes) -> EnvelopeItem:
         """Bind a card to this customer, column and row, so that it cannot be decrypted anywhere else."""
-        return EnvelopeItem(key_name(self.customer_id), data, aad=CARD_AAD, local_aad=self.id.bytes)
+        # As text, it can also be given to `strongroom decrypt --local-aad`.
+        row = str(self.id).encode()
+        return EnvelopeItem(key_name(self.customer_id), data, aad=CARD_AAD, local_aad=row)
 
 
 def key_name(customer_id: uuid.UUID) -> str:
@@ -58,7 +59,10 @@ def checked(result: bytes | Problem) -> bytes:
 
 
 class Shop:
-    """Create one for each process, and share it between threads: it holds the cache of data keys."""
+    """Create one for each process, and share it between threads: it holds the cache of data keys.
+
+    `client` needs only the service's policy from the guide, which does not allow it to rotate or destroy keys.
+    """
 
     def __init__(self, client: Client, engine: Engine) -> None:
         self.client, self.engine = client, engine
@@ -66,8 +70,12 @@ class Shop:
 
     def sign_up(self, customer_id: uuid.UUID) -> None:
         """Create the key before the row, so that every customer has one. After a failure, repeat the call."""
-        with suppress(AlreadyExists):
-            self.client.keys.create(key_name(customer_id), labels={"kind": "customer"})
+        key = key_name(customer_id)
+        try:
+            self.client.keys.create(key, labels={"kind": "customer"})
+        except AlreadyExists:
+            # This raises `WrongState` if the key belongs to a customer who was suspended or erased.
+            self.client.data_key(key, aad=CARD_AAD)
         with Session(self.engine) as session, session.begin():
             session.merge(Customer(id=customer_id))
 
@@ -120,11 +128,14 @@ class Shop:
                         connection.execute(update(Order).where(is_unchanged).values(card_envelope=result))
             after = orders[-1].id
 
-    def erase(self, customer_id: uuid.UUID) -> None:
-        """Delete the customer. Once the key is destroyed, their rows in database backups are unreadable too."""
+    def erase(self, customer_id: uuid.UUID, officer: Client) -> None:
+        """Delete the customer. Once the key is destroyed, their rows in database backups are unreadable too.
+
+        `officer` needs the role `officer`. Keep its credential out of the processes that serve customers.
+        """
         key = key_name(customer_id)
-        if self.client.keys.read(key).state not in ("destruction_scheduled", "destroyed"):
-            self.client.keys.schedule_destruction(key)
+        if officer.keys.read(key).state not in ("destruction_scheduled", "destroyed"):
+            officer.keys.schedule_destruction(key)
         self.envelopes.clear_cache(key)
         with self.engine.begin() as connection:
             connection.execute(delete(Order).where(Order.customer_id == customer_id))
@@ -134,20 +145,21 @@ class Shop:
 def main() -> None:
     engine = create_engine("sqlite://")
     Base.metadata.create_all(engine)
-    with Client() as client:
+    # The token of `strongroom dev` has all roles. In production, these two have different credentials.
+    with Client() as client, Client() as officer:
         shop, first, second = Shop(client, engine), uuid.uuid4(), uuid.uuid4()
         shop.sign_up(first)
         shop.sign_up(second)
         shop.add_orders([(first, "4111 1111"), (first, "4111 2222"), (second, "5500 0000")])
         print("all cards:", list(shop.page().values()))
 
-        client.keys.rotate(key_name(first))
+        officer.keys.rotate(key_name(first))
         # This is the only process, so it can drop its cached keys instead of waiting for MAX_AGE.
         shop.envelopes.clear_cache()
         if not shop.rewrap_orders():
-            client.keys.disable_version(key_name(first), 1)
+            officer.keys.disable_version(key_name(first), 1)
 
-        shop.erase(second)
+        shop.erase(second, officer)
         print("after a rotation and an erasure:", list(shop.page().values()))
     engine.dispose()
 

@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -17,8 +17,10 @@ import pytest
 from sqlalchemy import create_engine, select, update
 
 from strongroom import CacheLimits, Client, EnvelopeItem, problems
+from strongroom._envelope_format import key_id_of, wrapped_key
 from strongroom.testing import _strongroom_cluster, strongroom_client, strongroom_environment
 
+from .conftest import Connect
 from .key_service import wait_until
 
 __all__ = ["_strongroom_cluster", "strongroom_client", "strongroom_environment"]
@@ -88,7 +90,7 @@ def test_the_guide_works(strongroom_client: Client, workspace: Path) -> None:
     assert json.loads((workspace / "certificate/erasure.json").read_text())["report"]["nodes_clean"]
 
 
-def test_the_example_binds_cards_to_rows_and_erases_one_customer(shop: Any) -> None:
+def test_the_example_binds_cards_to_rows_and_erases_one_customer(shop: Any, workspace: Path) -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     for customer in (first, second, second):
         shop.sign_up(customer)
@@ -100,12 +102,16 @@ def test_the_example_binds_cards_to_rows_and_erases_one_customer(shop: Any) -> N
             update(example.Order).where(example.Order.id == two).values(card_envelope=backup[one].card_envelope)
         )
     assert list(map(type, shop.page().values())) == [str, problems.CryptographicFailure, str]
-    shop.erase(first)
-    shop.erase(first)
+    Path("card").write_bytes(backup[one].card_envelope)
+    shell(f'test "$(strongroom decrypt --aad orders.card --local-aad {one} < card)" = 1')
+    shop.erase(first, shop.client)
+    shop.erase(first, shop.client)
+    with pytest.raises(problems.WrongState):
+        shop.sign_up(first)
     assert list(shop.page().values()) == ["3"]
     with pytest.raises(problems.WrongState):
         shop.envelopes.decrypt(
-            example.key_name(first), backup[one].card_envelope, aad=b"orders.card", local_aad=one.bytes
+            example.key_name(first), backup[one].card_envelope, aad=b"orders.card", local_aad=str(one).encode()
         )
 
 
@@ -128,6 +134,30 @@ def test_the_example_rewraps_without_losing_a_concurrent_change(shop: Any, monke
     shop.client.keys.disable_version(example.key_name(customer), 1)
     shop.envelopes.clear_cache()
     assert list(shop.page().values()) == ["new", "old", "old", "old", "old"]
+
+
+@pytest.mark.parametrize("informed_by", ["own change", "encrypt", "data key", "read", "page"])
+def test_a_reused_name_does_not_encrypt_under_the_old_key(
+    strongroom_client: Client, workspace: Path, connect: Connect, informed_by: str
+) -> None:
+    client = connect()
+    envelopes = client.envelopes(cache=CacheLimits(max_age=timedelta(hours=1)))
+    officer = client if informed_by == "own change" else strongroom_client
+    officer.keys.create("a")
+    old = wrapped_key(envelopes.encrypt("a", b""))
+    officer.keys.schedule_destruction("a")
+    assert wrapped_key(envelopes.encrypt("a", b"")) == old
+    officer.keys.release_name("a")
+    new = officer.keys.create("a")
+    calls: dict[str, Callable[[], object]] = {
+        "own change": lambda: None,
+        "encrypt": lambda: client.encrypt("a", b""),
+        "data key": lambda: envelopes.encrypt("a", b"", aad=b"other"),
+        "read": lambda: client.keys.read("a"),
+        "page": lambda: client.decrypt_any_batch([officer.encrypt("a", b"").ciphertext]),
+    }
+    calls[informed_by]()
+    assert key_id_of(wrapped_key(envelopes.encrypt("a", b""))) == f"id:{new.id}"
 
 
 def test_a_thousand_customers_take_one_request(strongroom_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -166,7 +196,7 @@ from datetime import timedelta
 from strongroom import AsyncClient, CacheLimits, Client, EnvelopeItem
 from strongroom._envelope_format import wrapped_key
 
-limits = CacheLimits(max_age=timedelta(hours=1))
+limits = CacheLimits(max_age=timedelta(hours=1), max_uses=1_000_000)
 envelopes = Client().envelopes(cache=limits)
 page = [EnvelopeItem("a", b"", b"%d" % number) for number in range(20)]
 
@@ -184,8 +214,20 @@ calls = [gevent.spawn(envelopes.encrypt, "a", b"") for _ in range(200)]
 assert all(type(result) is bytes for result in envelopes.encrypt_many(page))
 make_due(envelopes)
 assert wrapped_key(envelopes.encrypt("a", b"")) == old
-while wrapped_key(envelopes.encrypt("a", b"")) == old:
-    gevent.sleep(0.05)
+assert any(wrapped_key(envelopes.encrypt("a", b"")) != old for _ in range(900_000))
+send = Client._send
+
+sent = []
+def slow_send(*arguments):
+    sent.append(gevent.sleep(0.05))
+    return send(*arguments)
+Client._send = slow_send
+with gevent.Timeout(0.01, False):
+    envelopes.encrypt("a", b"", aad=b"cold")
+while not sent:
+    gevent.sleep(0.01)
+envelopes.encrypt("a", b"", aad=b"cold")
+assert len(sent) == 1
 """,
     "a fork that runs no hooks": """
 old = wrapped_key(envelopes.encrypt("a", b""))
