@@ -1,11 +1,14 @@
 //! The JSON form of an audit record, shared by the API and the audit sinks.
 
+mod failed_keys;
+mod partial;
+
 use std::collections::BTreeMap;
 
 use merkle_log::{AuditActor, Leaf, Outcome, ROLES};
-use model_types::Action;
 use serde::{Deserialize, Serialize};
 
+pub use self::failed_keys::FailedKeys;
 use crate::{Bytes64, Time};
 
 /// The media type of a stream of audit records, with one JSON object per line.
@@ -13,7 +16,8 @@ pub const JSON_LINES: &str = "application/jsonl";
 
 /// One record of the audit log. All fields except `leaf` and `effective` are decoded from `bytes`.
 ///
-/// A filter by key leaves the other keys of a batch out. Such a record has the detail `partial`.
+/// A filter by key leaves the other keys of a batch out. Such a record has the detail `partial`, and
+/// its outcome is that of the key's own items.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditEntry {
@@ -83,39 +87,6 @@ pub struct AuditAnchor {
 
 impl AuditEntry {
     pub const UNKNOWN: &str = "unknown";
-    /// The detail that counts the failed items of a batch whose keys the record does not list.
-    pub const FAILED_WITHOUT_KEY: &str = "failed_without_key";
-
-    /// If this record is of a batch across keys, removes all that it says about keys that are not
-    /// wanted. That includes the values that it does not attribute to a key.
-    pub fn restrict_to_keys(&mut self, is_wanted: impl Fn(&AuditKey) -> bool) {
-        const UNATTRIBUTED_DETAILS: [&str; 3] =
-            ["more_aad", "failed_items", AuditEntry::FAILED_WITHOUT_KEY];
-        // Other actions name a second key only for its role, such as wrapping the first one.
-        let can_mix_keys = [Action::Decrypt, Action::Reencrypt]
-            .iter()
-            .any(|action| action.audit_name() == self.action);
-        let has_others = !self.keys.iter().all(&is_wanted)
-            || self.details.contains_key(Self::FAILED_WITHOUT_KEY);
-        if !can_mix_keys || !has_others {
-            return;
-        }
-        self.keys.retain(is_wanted);
-        self.rests_on.retain(|anchor| match anchor.what.as_str() {
-            "key" | "version" => {
-                self.keys.iter().any(|key| anchor.id.split('/').next() == Some(&key.id))
-            }
-            other => other == "token",
-        });
-        self.details.retain(|name, _| {
-            !UNATTRIBUTED_DETAILS.contains(&name.as_str()) && !name.starts_with("omitted_")
-        });
-        self.details.insert("partial".into(), "true".into());
-        self.bytes.0.clear();
-        self.policies.clear();
-        self.aad = None;
-        self.reason = None;
-    }
 
     /// Returns the node id in the detail `name`, if that detail refers to a node.
     pub fn node_in_detail(&self, name: &str) -> Option<u64> {
@@ -127,13 +98,6 @@ impl AuditEntry {
         let header = leaf.stamp;
         let rests_on = read_set(&leaf);
         let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
-        let key = |key: merkle_log::KeyUse| AuditKey {
-            name: non_empty(key.name),
-            id: key.id.map_or_default(hex::encode),
-            version: key.version,
-            items: key.items.into(),
-            failed: key.failed.into(),
-        };
         let roles = ROLES.iter().enumerate().filter(|(bit, _)| leaf.roles & (1 << bit) != 0);
         let lost = non_empty(leaf.lost.iter().map(u64::to_string).collect::<Vec<_>>().join(","));
         let is_unknown = is_response_lost && header.outcome == Outcome::Released;
@@ -152,7 +116,7 @@ impl AuditEntry {
             principal: leaf.who.to_string(),
             roles: roles.map(|(_, role)| (*role).to_owned()).collect(),
             namespace: leaf.namespace,
-            keys: leaf.keys.into_iter().map(key).collect(),
+            keys: leaf.keys.iter().map(AuditKey::of).collect(),
             rests_on,
             policies: leaf.policies,
             request_id: leaf.request_id,
@@ -167,6 +131,34 @@ impl AuditEntry {
                 .chain(lost.map(|lost| ("lost".into(), lost)))
                 .collect(),
         }
+    }
+}
+
+impl AuditKey {
+    /// Returns every key that a record refers to. Those in its details have only a name or only an id.
+    pub fn all_in(leaf: &Leaf) -> impl Iterator<Item = Self> {
+        let details = leaf.details.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let listed = leaf.keys.iter().map(Self::of);
+        let named = leaf.keys_in_details().map(Self::with_name);
+        listed.chain(named).chain(FailedKeys::ids(details).map(Self::with_id))
+    }
+
+    fn of(key: &merkle_log::KeyUse) -> Self {
+        Self {
+            name: (!key.name.is_empty()).then(|| key.name.clone()),
+            id: key.id.map_or_default(hex::encode),
+            version: key.version,
+            items: key.items.into(),
+            failed: key.failed.into(),
+        }
+    }
+
+    fn with_id(id: &str) -> Self {
+        Self { name: None, id: id.into(), version: 0, items: 0, failed: 0 }
+    }
+
+    fn with_name(name: &str) -> Self {
+        Self { name: Some(name.into()), ..Self::with_id("") }
     }
 }
 

@@ -37,7 +37,7 @@ pub use activity::{AccessRecord, ActionCount, Activity, ActivityQuery, KeyRisk};
 pub use alias::Alias;
 pub use approval_context::{ApprovalKeyUse, ApprovalParameter, RecentKeyUse, RecentKeyUser};
 pub use approval_rule::{ApprovalRule, Approvers, Exemption, PutApprovalRule};
-pub use audit_entry::{AuditAnchor, AuditEntry, AuditKey, JSON_LINES};
+pub use audit_entry::{AuditAnchor, AuditEntry, AuditKey, FailedKeys, JSON_LINES};
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use drill::{BackupTarget, Drill, DrillResult};
 pub use enums::{LoginMethod, NamespaceState, SinkKind, SyslogFraming, TokenKind, TokenParent};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::VersionUse;
 use model_types::{KeyId, Version};
+use values::{AuditEntry, FailedKeys};
 
 use crate::Error;
 
@@ -19,6 +20,7 @@ pub struct PendingResult<T> {
     pub(crate) versions: Vec<VersionUse>,
     /// The positions in `versions` after the first `UNINDEXED_VERSIONS`.
     positions: BTreeMap<(KeyId, Version), usize>,
+    pub(crate) failed_keys: FailedKeys,
     /// What the audit record says about the result, in plain text.
     pub details: Vec<(String, String)>,
 }
@@ -29,6 +31,7 @@ impl<T> PendingResult<T> {
             items: Vec::with_capacity(items),
             versions: Vec::new(),
             positions: BTreeMap::new(),
+            failed_keys: FailedKeys::default(),
             details: Vec::new(),
         }
     }
@@ -53,6 +56,10 @@ impl<T> PendingResult<T> {
                 used.protected_bytes = used.protected_bytes.saturating_add(bytes);
             }
         }
+        if let Err(error) = &result {
+            let [cause, other] = [from.or(to), to].map(|id| id.map(|(key, _)| key));
+            count_failure(&mut self.failed_keys, error, cause, other);
+        }
         self.items.push(result);
     }
 
@@ -74,5 +81,20 @@ impl<T> PendingResult<T> {
             bytes: 0,
             protected_bytes: 0,
         })
+    }
+}
+
+/// Counts a failed item for the key that is its `cause`, and for the `other` key of a re-encryption.
+pub(crate) fn count_failure(
+    failed_keys: &mut FailedKeys,
+    error: &Error,
+    cause: Option<KeyId>,
+    other: Option<KeyId>,
+) {
+    if let Some(key) = cause {
+        failed_keys.add(key, error.reason().unwrap_or(AuditEntry::UNKNOWN));
+    }
+    if let Some(key) = other.filter(|_| other != cause) {
+        failed_keys.add(key, FailedKeys::OTHER_KEY);
     }
 }

@@ -23,9 +23,11 @@ use model::{
 };
 use model_types::{AuthMethod, KeyId, KeyName, Namespace, Right, Roles, Scope, Time, Version};
 use policy::{AttributeSet, Context, Verdict};
+use values::FailedKeys;
 
 use self::grants::GrantSearch;
 use self::new_key::may_permit_some_key;
+use crate::audit::pending_result::count_failure;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck, auth_method};
 use crate::authn::caller::issued_subject;
 use crate::authn::caller::{Caller, subject};
@@ -74,6 +76,8 @@ struct CheckResults {
     last_permitted: Option<AllowedCheck>,
     /// Whether a denial is reported to the caller as another error.
     has_hidden_denial: bool,
+    /// The keys of the batch items that were refused, for the audit record.
+    refused_keys: FailedKeys,
     /// A hash of the results of all permission checks, in order.
     history: u64,
 }
@@ -443,6 +447,16 @@ impl<'a> AuthorizationContext<'a> {
 
     pub(crate) fn has_hidden_denial(&self) -> bool {
         self.checks.borrow().has_hidden_denial
+    }
+
+    /// Notes for the audit record that a batch item was refused before any key was used. `cause` is
+    /// the key that refused it, and `other` is the other key of a re-encryption.
+    pub fn note_refused_item(&self, error: &Error, cause: Option<KeyId>, other: Option<KeyId>) {
+        count_failure(&mut self.checks.borrow_mut().refused_keys, error, cause, other);
+    }
+
+    pub(crate) fn take_refused_keys(&self) -> FailedKeys {
+        std::mem::take(&mut self.checks.borrow_mut().refused_keys)
     }
 
     pub(crate) fn has_effect_guards(&self) -> bool {

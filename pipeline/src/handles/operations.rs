@@ -1,6 +1,6 @@
 //! Runs a cryptographic operation and withholds its result until its audit record is committed.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::future::Future;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -13,7 +13,7 @@ use model::{CommitVerdict, IntendedOutcome, ReadSet};
 use model_types::{Action, Scope, Span, Time};
 use raft_store::View;
 use telemetry::stages::{self, Stage};
-use values::AuditEntry;
+use values::FailedKeys;
 
 use super::recorder::new_record;
 use crate::audit::batch::AuditRecord;
@@ -60,6 +60,7 @@ struct TentativeDecision {
     outcome: Result<(), Error>,
     has_pending_version: bool,
     has_hidden_denial: bool,
+    refused_keys: FailedKeys,
     /// A hash of the results of the permission checks.
     check_history: u64,
     /// The estimated processor time of the whole operation.
@@ -134,6 +135,7 @@ impl CryptoOperations {
             at,
             outcome,
             has_hidden_denial,
+            refused_keys,
             check_history,
             ..
         } = decision;
@@ -168,6 +170,9 @@ impl CryptoOperations {
         slot.take_if(|_| !has_large_read_set);
         record_outcome(&mut record, &mut pending, has_hidden_denial)?;
         record.entry.note_omissions(&record.read_set);
+        if let Ok(pending) = &mut pending {
+            record_failed_keys(&mut record, pending, refused_keys);
+        }
         self.tag_aad(&mut record, &input.aad);
         let (verdict, leaf) = match route {
             CommitRoute::Local(term) => committer.commit(term, record, request.deadline).await?,
@@ -347,6 +352,7 @@ impl CryptoOperations {
                 caller,
                 scope,
                 has_hidden_denial: authz.has_hidden_denial(),
+                refused_keys: authz.take_refused_keys(),
                 read_set: authz.take_read_set()?,
                 at: tracking.now,
                 outcome,
@@ -415,15 +421,6 @@ fn record_outcome<T>(
             if failed > 0 && items.len() > 1 {
                 entry.attribution.details.push(("failed_items".into(), failed.to_string()));
             }
-            // The record lists only the keys that were used, and these items may be for other keys.
-            if entry.attribution.action == Action::DecryptAny && !entry.versions.is_empty() {
-                let with_key: usize =
-                    entry.versions.iter().map(|used| usize::from(used.failed)).sum();
-                if failed > with_key {
-                    let count = (failed - with_key).to_string();
-                    entry.attribution.details.push((AuditEntry::FAILED_WITHOUT_KEY.into(), count));
-                }
-            }
             items.first().and_then(|item| item.as_ref().err()).filter(|_| failed == items.len())
         }
     };
@@ -438,6 +435,32 @@ fn record_outcome<T>(
         };
     }
     Ok(())
+}
+
+/// If a request involves several keys, records with which of them its items failed. The outcome of
+/// the whole request does not show that.
+fn record_failed_keys<T>(
+    AuditRecord { read_set, entry }: &mut AuditRecord,
+    pending: &mut PendingResult<T>,
+    mut failed_keys: FailedKeys,
+) {
+    let failed = pending.items.iter().filter(|item| item.is_err()).count();
+    let action = entry.attribution.action;
+    if failed == 0 || !matches!(action, Action::DecryptAny | Action::Reencrypt) {
+        return;
+    }
+    failed_keys.merge(std::mem::take(&mut pending.failed_keys));
+    let keys: BTreeSet<_> =
+        entry.versions.iter().map(|used| used.key).chain(failed_keys.keys()).collect();
+    let without_key = failed.saturating_sub(failed_keys.items());
+    if keys.is_empty() || (keys.len() == 1 && without_key == 0) {
+        return;
+    }
+    if without_key > 0 {
+        entry.attribution.details.push((FailedKeys::WITHOUT_KEY.into(), without_key.to_string()));
+    }
+    let details = failed_keys.to_details(entry.spare_leaf_bytes(read_set));
+    entry.attribution.details.extend(details);
 }
 
 /// Runs `step` in the operation's CPU slot, or directly on this worker thread if it has none.

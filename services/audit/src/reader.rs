@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use audit_search::{AuditQuery, SearchPage, proofs};
+use audit_search::{AuditQuery, KeyNamePeriod, SearchPage, proofs};
 use merkle_log::proof::{InclusionProof, consistency_path, inclusion_path};
 use merkle_log::{Tag, Tile};
 use model::view;
 use model_types::{KeyId, Scope, Time};
 use pipeline::{Error, Permit, ReadAccess, ReadAudit, RequestContext};
 use tokio::time::{Instant, sleep};
-use values::{Activity, ActivityQuery, AuditEntry, AuditKey, Bytes64};
+use values::{Activity, ActivityQuery, AuditEntry, Bytes64};
 
 use crate::activity::ActivityScan;
 use crate::peer_protocol::{AuditPeerRequest, DeliveryTarget};
@@ -81,34 +81,27 @@ impl AuditService {
         search.leaves =
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
-        // Also search by key id, because audit leaves that involve many keys omit the key names.
-        for name in search.keys.clone() {
-            let ids = self.read(|view| key_ids_by_name(view, scope, &name))?;
-            search.keys.extend(ids);
+        // A name selects the key that has it now, and not the keys that had it before.
+        let mut wanted = Vec::new();
+        search.key_names.clear();
+        for term in std::mem::take(&mut search.keys) {
+            let keys = self.read(|view| find_keys(view, scope, &term))?;
+            search.keys.extend(keys.is_empty().then_some(term));
+            for key in keys {
+                search.key_names.push(self.read(|view| KeyNamePeriod::of(view, &key))?);
+                search.keys.push(key.id.to_string());
+                wanted.push(key);
+            }
         }
-        let wanted_keys = search.keys.clone();
         let mut page =
             self.with_files(move |files| search.run(files, view.newest_summary())).await?;
-        if !wanted_keys.is_empty() {
-            for entry in &mut page.entries {
-                self.show_only_keys(entry, &wanted_keys)?;
-            }
+        // A leaf has no names for refused keys, and none at all if it has many keys.
+        let listed = page.entries.iter_mut().flat_map(|entry| &mut entry.keys);
+        for unnamed in listed.filter(|key| key.name.is_none()) {
+            let key = wanted.iter().find(|key| KeyId::parse(&unnamed.id) == Some(key.id));
+            unnamed.name = key.map(|key| key.former_name().unwrap_or(&key.name).to_string());
         }
         Ok(page)
-    }
-
-    /// Removes the other keys of a batch from a record, and names the keys with these names or ids.
-    fn show_only_keys(&self, entry: &mut AuditEntry, wanted: &[String]) -> Result<(), Error> {
-        let is_wanted =
-            |key: &AuditKey| key.name.iter().chain([&key.id]).any(|term| wanted.contains(term));
-        entry.restrict_to_keys(is_wanted);
-        for key in entry.keys.iter_mut().filter(|key| key.name.is_none() && is_wanted(key)) {
-            if let Some(id) = KeyId::parse(&key.id) {
-                key.name =
-                    self.read(|view| view::key_by_id(view, id))?.map(|key| key.name.to_string());
-            }
-        }
-        Ok(())
     }
 }
 
@@ -353,19 +346,26 @@ impl AuditReader {
     }
 }
 
-/// Returns the ids of the keys with this name in the scope's namespace, or in all namespaces for
-/// cluster scope.
-fn key_ids_by_name(
+/// Returns the key with this id, or the keys with this name. For cluster scope, that is one in each
+/// namespace.
+fn find_keys(
     records: &dyn model::Records,
     scope: &Scope,
-    name: &str,
-) -> Result<Vec<String>, model::StateReadError> {
+    term: &str,
+) -> Result<Vec<model::Key>, model::StateReadError> {
+    if let Some(id) = KeyId::parse(term)
+        && let Some(key) = view::key_by_id(records, id)?
+        && scope.namespace().is_none_or(|namespace| *namespace == key.namespace)
+    {
+        return Ok(vec![key]);
+    }
     let mut namespaces = vec![scope.namespace().cloned().unwrap_or_default()];
     if *scope == Scope::Cluster {
         let others = view::namespaces(records, None, usize::MAX)?.into_iter().map(|it| it.name);
         namespaces.extend(others.filter(|it| *it != model_types::Namespace::DEFAULT));
     }
-    let keys =
-        namespaces.iter().filter_map(|namespace| view::key(records, namespace, name).transpose());
-    keys.map(|key| Ok(key?.id.to_string())).collect()
+    namespaces
+        .iter()
+        .filter_map(|namespace| view::key(records, namespace, term).transpose())
+        .collect()
 }

@@ -107,6 +107,7 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         limit: page.size,
         times: time("from", 0)?..=time("to", u64::MAX)?,
         keys: Vec::from_iter(call.parameter("key").map(|key| key.trim_start_matches("id:").into())),
+        key_names: Vec::new(),
         namespace: None,
         principal: text("principal"),
         credentials: model::NamedCredentials::new(),

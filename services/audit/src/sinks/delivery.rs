@@ -4,12 +4,13 @@
 use std::collections::VecDeque;
 
 use merkle_log::Leaf;
-use model::{Sink, SinkFilter};
+use model::Sink;
 use outbound::{SendError, SinkBatch, SinkClient, SinkRecord, SinkSecrets};
 use pipeline::Error;
 use raft_store::{LeafBatch, LeafError};
 
-use super::{filter, options};
+use super::filter::{self, RecordSelector};
+use super::options;
 use crate::metrics::SINK_MISSED;
 use crate::peer_protocol::DeliveryTarget;
 use crate::service::AuditService;
@@ -142,14 +143,15 @@ impl SinkDelivery {
         let service = self.service.clone();
         let find_key =
             move |id| service.read(|state| model::view::key_by_id(state, id)).ok().flatten();
+        let selector =
+            self.service.read(|state| RecordSelector::new(state, filter, Box::new(find_key)))?;
         self.service
             .with_files(move |files| match peer_batch {
-                Some(batch) => build_batch([Ok(batch)], first, &filter, &find_key, bytes_max),
+                Some(batch) => build_batch([Ok(batch)], first, &selector, bytes_max),
                 None => build_batch(
                     files.batches(first..size.min(first + SCAN_MAX)),
                     first,
-                    &filter,
-                    &find_key,
+                    &selector,
                     bytes_max,
                 ),
             })
@@ -188,8 +190,7 @@ impl SinkDelivery {
 fn build_batch(
     batches: impl IntoIterator<Item = Result<LeafBatch, LeafError>>,
     first: u64,
-    filter: &SinkFilter,
-    find_key: filter::KeyLookup<'_>,
+    selector: &RecordSelector,
     bytes_max: usize,
 ) -> Result<(Vec<SinkRecord>, u64), LeafError> {
     let mut records = Vec::new();
@@ -201,7 +202,7 @@ fn build_batch(
         }
         for (index, encoded) in batch?.leaves().filter(|(index, _)| *index >= first) {
             let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
-            if let Some(entry) = filter::select(filter, index, encoded, leaf, find_key) {
+            if let Some(entry) = selector.select(index, encoded, leaf) {
                 bytes += records.push_mut(SinkRecord::entry(entry)).bytes();
             }
             end = index + 1;

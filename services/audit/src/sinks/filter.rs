@@ -1,64 +1,94 @@
 //! Filters that select which audit records a sink receives.
 
+use audit_search::KeyNamePeriod;
 use merkle_log::{Leaf, Outcome};
-use model::{Key, SinkFilter};
+use model::{Key, Records, SinkFilter, StateReadError, view};
 use model_types::KeyId;
 use model_types::limits::SINK_TEXT_MAX;
 use model_types::text::is_plain_line;
 use pipeline::Error;
-use values::{AuditEntry, Patch};
+use values::{AuditEntry, AuditKey, Patch};
 
 use values::audit;
 
 /// Looks up a key in the current state.
-pub(super) type KeyLookup<'a> = &'a dyn Fn(KeyId) -> Option<Key>;
+pub(super) type KeyLookup = Box<dyn Fn(KeyId) -> Option<Key> + Send>;
 
-/// Returns what a sink with this filter receives of a record, if anything.
-pub(super) fn select(
-    filter: &SinkFilter,
-    index: u64,
-    encoded: &[u8],
-    mut leaf: Leaf,
-    find_key: KeyLookup<'_>,
-) -> Option<AuditEntry> {
-    if !passes(filter, &leaf) {
-        return None;
-    }
-    if filter.keys.is_empty() {
-        return Some(AuditEntry::of(index, encoded, leaf, false));
-    }
-    // A record that involves many keys omits their names.
-    for used in leaf.keys.iter_mut().filter(|used| used.name.is_empty()) {
-        if let Some(key) = used.id.map(KeyId).and_then(find_key) {
-            let former = key.former_name().filter(|name| filter.keys.contains(&name.to_string()));
-            used.name = former.unwrap_or(&key.name).to_string();
-        }
-    }
-    let mut entry = passes(filter, &leaf).then(|| AuditEntry::of(index, encoded, leaf, false))?;
-    entry.restrict_to_keys(|key| {
-        filter.keys.contains(&key.id)
-            || key.name.as_ref().is_none_or(|name| filter.keys.contains(name))
-    });
-    Some(entry)
+/// A sink's filter, with what it needs from the current state.
+pub(super) struct RecordSelector {
+    filter: SinkFilter,
+    /// The names of the keys that the filter selects by id.
+    key_names: Vec<KeyNamePeriod>,
+    find_key: KeyLookup,
 }
 
-fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
-    let has = |terms: &[String], term: &str| terms.is_empty() || terms.iter().any(|it| it == term);
-    // A key whose name is unknown matches, because delivering an extra record is better than
-    // missing one.
-    let is_wanted = |key: &merkle_log::KeyUse| {
-        key.name.is_empty()
-            || has(&filter.keys, &key.name)
-            || key.id.is_some_and(|id| has(&filter.keys, &hex::encode(id)))
-    };
+impl RecordSelector {
+    pub(super) fn new(
+        records: &dyn Records,
+        mut filter: SinkFilter,
+        find_key: KeyLookup,
+    ) -> Result<Self, StateReadError> {
+        let mut key_names = Vec::new();
+        for term in &mut filter.keys {
+            *term = term.trim_start_matches("id:").to_owned();
+            if let Some(id) = KeyId::parse(term)
+                && let Some(key) = view::key_by_id(records, id)?
+            {
+                key_names.push(KeyNamePeriod::of(records, &key)?);
+            }
+        }
+        Ok(Self { filter, key_names, find_key })
+    }
+
+    /// Returns what the sink receives of a record, if anything.
+    pub(super) fn select(&self, index: u64, encoded: &[u8], leaf: Leaf) -> Option<AuditEntry> {
+        if !matches_request(&self.filter, &leaf) {
+            return None;
+        }
+        let entry = if self.filter.keys.is_empty() {
+            AuditEntry::of(index, encoded, leaf, false)
+        } else {
+            let is_wanted = |key: &AuditKey| self.is_wanted(&leaf, key);
+            AuditKey::all_in(&leaf).find(is_wanted)?;
+            let mut entry = AuditEntry::of(index, encoded, leaf.clone(), false);
+            entry.restrict_to_keys(&is_wanted);
+            for key in entry.keys.iter_mut().filter(|key| key.name.is_none()) {
+                key.name = self.name_of(&key.id);
+            }
+            entry
+        };
+        allows(&self.filter.outcomes, &entry.outcome).then_some(entry)
+    }
+
+    fn is_wanted(&self, leaf: &Leaf, key: &AuditKey) -> bool {
+        let terms = &self.filter.keys;
+        // A key whose name is unknown matches, because delivering an extra record is better than
+        // missing one.
+        let name = key.name.clone().or_else(|| self.name_of(&key.id));
+        terms.contains(&key.id)
+            || name.is_none_or(|name| terms.contains(&name))
+            || self.key_names.iter().any(|period| period.covers(leaf, key))
+    }
+
+    /// A leaf has no names for refused keys, and none at all if it has many keys.
+    fn name_of(&self, id: &str) -> Option<String> {
+        let key = (self.find_key)(KeyId::parse(id)?)?;
+        let former =
+            key.former_name().filter(|_| !self.filter.keys.contains(&key.name.to_string()));
+        Some(former.unwrap_or(&key.name).to_string())
+    }
+}
+
+fn matches_request(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let principal = leaf.who.to_string();
     let id = principal.strip_prefix("token:").or(principal.strip_prefix("machine:"));
-    has(&filter.actions, &leaf.action)
-        && has(&filter.outcomes, leaf.stamp.outcome.as_str())
-        && (has(&filter.principals, &principal) || id.is_some_and(|id| has(&filter.principals, id)))
-        && (filter.keys.is_empty()
-            || leaf.keys.iter().any(is_wanted)
-            || leaf.keys_in_details().any(|name| has(&filter.keys, name)))
+    allows(&filter.actions, &leaf.action)
+        && (allows(&filter.principals, &principal)
+            || id.is_some_and(|id| allows(&filter.principals, id)))
+}
+
+fn allows(terms: &[String], value: &str) -> bool {
+    terms.is_empty() || terms.iter().any(|term| term == value)
 }
 
 pub(super) fn apply_patch(
@@ -170,7 +200,7 @@ mod tests {
             ..SinkFilter::default()
         };
         let selects = |name: &str| {
-            passes(
+            matches_request(
                 &filter,
                 &Leaf { who: merkle_log::AuditActor::Named(name.into()), ..Leaf::default() },
             )

@@ -8,8 +8,9 @@ use merkle_log::{Leaf, LeafHeader};
 use model::NamedCredentials;
 use model_types::Namespace;
 use raft_store::{AuditFiles, LeafError};
-use values::AuditEntry;
+use values::{AuditEntry, AuditKey};
 
+use crate::KeyNamePeriod;
 use crate::summary::SegmentSummary;
 
 /// The maximum number of audit leaves to scan for one page of results.
@@ -27,6 +28,8 @@ pub struct AuditQuery {
     pub times: RangeInclusive<u64>,
     /// Key names and ids. A record matches if it involves any of them.
     pub keys: Vec<String>,
+    /// The names of the keys whose ids are in `keys`. The service overwrites this.
+    pub key_names: Vec<KeyNamePeriod>,
     /// Restricts the search to one namespace. The service overwrites this according to the caller's
     /// permissions.
     pub namespace: Option<Namespace>,
@@ -62,6 +65,7 @@ impl AuditQuery {
             limit,
             times: 0..=u64::MAX,
             keys: Vec::new(),
+            key_names: Vec::new(),
             namespace: None,
             principal: None,
             credentials: NamedCredentials::new(),
@@ -109,14 +113,9 @@ impl AuditQuery {
                     self.mark_searched(&mut page.remaining, &(index..index + 1));
                     scanned += 1;
                     let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
-                    if self.matches(&leaf) {
+                    if let Some(entry) = self.select(index, encoded, &leaf, &lost) {
                         bytes += encoded.len();
-                        page.entries.push(AuditEntry::of(
-                            index,
-                            encoded,
-                            leaf,
-                            lost.contains(&index),
-                        ));
+                        page.entries.push(entry);
                     }
                     if page.entries.len() >= self.limit || bytes >= BYTES_MAX {
                         return Ok(page);
@@ -125,6 +124,36 @@ impl AuditQuery {
             }
         }
         Ok(page)
+    }
+
+    /// Returns what the query shows of a record, if it matches.
+    fn select(
+        &self,
+        index: u64,
+        encoded: &[u8],
+        leaf: &Leaf,
+        lost: &BTreeSet<u64>,
+    ) -> Option<AuditEntry> {
+        if !self.matches(leaf) {
+            return None;
+        }
+        let mut entry = AuditEntry::of(index, encoded, leaf.clone(), lost.contains(&index));
+        if !self.keys.is_empty() {
+            entry.restrict_to_keys(&|key| self.is_wanted(leaf, key));
+        }
+        self.outcome.as_ref().is_none_or(|outcome| *outcome == entry.outcome).then_some(entry)
+    }
+
+    fn is_wanted(&self, leaf: &Leaf, key: &AuditKey) -> bool {
+        let id = Some(&key.id).filter(|id| !id.is_empty());
+        key.name.iter().chain(id).any(|term| self.keys.contains(term))
+            || self.key_names.iter().any(|period| period.covers(leaf, key))
+    }
+
+    /// The outcome that a matching record must have. One key's items can fail whatever that is.
+    fn whole_outcome(&self) -> Option<&str> {
+        let is_failure = |outcome: &str| matches!(outcome, "failed" | "denied");
+        self.outcome.as_deref().filter(|outcome| self.keys.is_empty() || !is_failure(outcome))
     }
 
     fn next_in_order<I: DoubleEndedIterator>(&self, from: &mut I) -> Option<I::Item> {
@@ -144,8 +173,10 @@ impl AuditQuery {
                     || credentials.any(|named| summary.may_contain(&named.principal.to_string()))
             })
             && self.action.as_ref().is_none_or(|action| summary.may_contain(action))
-            && self.outcome.as_ref().is_none_or(|outcome| summary.may_contain(outcome))
-            && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_contain(key)))
+            && self.whole_outcome().is_none_or(|outcome| summary.may_contain(outcome))
+            && (self.keys.is_empty()
+                || self.keys.iter().any(|key| summary.may_contain(key))
+                || self.key_names.iter().any(|period| summary.may_contain(&period.name)))
     }
 
     fn matches_caller(&self, leaf: &Leaf) -> bool {
@@ -181,22 +212,17 @@ impl AuditQuery {
     }
 
     fn matches(&self, leaf: &Leaf) -> bool {
-        let is_wanted = |key: &merkle_log::KeyUse| {
-            self.keys.contains(&key.name)
-                || key.id.is_some_and(|id| self.keys.contains(&hex::encode(id)))
-        };
         self.times.contains(&leaf.stamp.at)
             && self.namespace.as_ref().is_none_or(|it| *it == leaf.namespace.as_str())
             && !(self.skips_reads && leaf.stamp.outcome == merkle_log::Outcome::Noted)
             && self.action.as_ref().is_none_or(|it| *it == leaf.action)
-            && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
+            && self.whole_outcome().is_none_or(|it| it == leaf.stamp.outcome.as_str())
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)
             && self.matches_certificate(leaf)
             && self.matches_caller(leaf)
             && self.operation.as_ref().is_none_or(|it| *it == hex::encode(leaf.stamp.operation))
             && (self.keys.is_empty()
-                || leaf.keys.iter().any(is_wanted)
-                || leaf.keys_in_details().any(|name| self.keys.iter().any(|key| key == name)))
+                || AuditKey::all_in(leaf).any(|key| self.is_wanted(leaf, &key)))
     }
 }
 

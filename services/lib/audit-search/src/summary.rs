@@ -8,10 +8,11 @@ use std::sync::{Mutex, PoisonError};
 use merkle_log::{AuditActor, LeafHeader, LeafOf, Outcome};
 use raft_store::{AuditFiles, LeafBatch, LeafError};
 use serde::{Deserialize, Serialize};
+use values::FailedKeys;
 
 /// Marks a summary that also indexes the keys named in a record's details. A summary from release
-/// 0.3 lacks this term, and is rebuilt.
-const VERSION_TERM: &str = "summary version 2";
+/// 0.5 or earlier lacks this term, and is rebuilt.
+const VERSION_TERM: &str = "summary version 3";
 
 /// The index of one segment.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -72,7 +73,7 @@ impl SegmentSummary {
     fn add(&mut self, batch: &LeafBatch) -> Result<(), LeafError> {
         // The encoded principal, action and keys of the last successful cryptographic operation
         // that was parsed.
-        let mut topic = None;
+        let mut topic: Option<&[u8]> = None;
         self.term_hashes.insert(hash(VERSION_TERM));
         for (index, bytes) in batch.leaves() {
             let (header, rest) =
@@ -81,8 +82,8 @@ impl SegmentSummary {
             // Fast path: skip parsing a successful operation with the same principal, action and
             // keys as the previous one, because those are already indexed. Retries are always
             // parsed, since they may also note that an earlier response was lost.
-            if !(is_released && header.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
-            {
+            let after_topic = topic.and_then(|topic| rest.strip_prefix(topic));
+            if !is_released || header.attempt != 1 || after_topic.is_none_or(may_have_failed_keys) {
                 let leaf = LeafOf::parse(bytes).map_err(|_| LeafError::HashMismatch(index))?;
                 self.index_leaf(&leaf);
                 if is_released {
@@ -106,6 +107,7 @@ impl SegmentSummary {
         };
         self.term_hashes.extend([principal, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
         self.term_hashes.extend(leaf.keys_in_details().map(hash));
+        self.term_hashes.extend(FailedKeys::ids(leaf.details.iter().copied()).map(hash));
         for key in &leaf.keys {
             self.term_hashes
                 .extend(key.id.map(|id| hash_id("", id)).into_iter().chain([hash(key.name)]));
@@ -116,6 +118,11 @@ impl SegmentSummary {
     pub fn may_contain(&self, term: &str) -> bool {
         self.term_hashes.contains(&hash(term))
     }
+}
+
+fn may_have_failed_keys(encoded: &[u8]) -> bool {
+    let prefix = FailedKeys::PREFIX.as_bytes();
+    encoded.windows(prefix.len()).any(|window| window == prefix)
 }
 
 /// FNV-1a. A collision only causes a segment to be scanned unnecessarily.
@@ -168,6 +175,13 @@ mod tests {
             (Leaf { who: AuditActor::Named("machine:m".into()), ..baseline.clone() }, "machine:m"),
             (Leaf { keys: vec![key("b")], ..baseline.clone() }, "b"),
             (Leaf { keys: vec![key("a"), key("c")], ..baseline.clone() }, "c"),
+            (
+                Leaf {
+                    details: vec![("failed_keys_forbidden".into(), "1d,2d:3".into())],
+                    ..baseline.clone()
+                },
+                "2d",
+            ),
             (stamped(1, Outcome::Superseded), "superseded"),
             (
                 Leaf {

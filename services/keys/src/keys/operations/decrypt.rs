@@ -6,7 +6,7 @@ use crypto::key::{Key, OaepOptions};
 use crypto::{Header, Suite};
 use model::view;
 use model_types::limits::AAD_MAX;
-use model_types::{KeyId, KeyName, KeyUse, Scheme, Version};
+use model_types::{KeyId, KeyName, KeyUse, Right, Scheme, Version};
 use pipeline::{AuthorizationContext, Error, OperationInput, Permit, RequestContext, UseKeys};
 use serde::{Deserialize, Serialize};
 
@@ -87,39 +87,64 @@ impl DecryptItem {
     ) -> Result<CandidateVersions, Error> {
         check::length("aad", self.aad.len(), AAD_MAX)?;
         let permission = (required_right(request)?, &self.aad[..]);
-        if let Some(key) = key.filter(|key| suite(key, key.primary).is_none() || !decrypts(key)) {
+        let Some(key) = key else { return self.find_by_header(finder, request, permission) };
+        if suite(key, key.primary).is_none() || !decrypts(key) {
             check_key(key, KeyUse::Decrypt, self.accept_compromised)?;
             self.check(key)?;
             return finder.find(key, KeyUse::Decrypt, self.version_selector(), permission);
         }
-        let header =
-            key.and_then(|key| self.missing_header(key)).or(Header::parse(&self.ciphertext).ok());
+        let header = self.missing_header(key).or(Header::parse(&self.ciphertext).ok());
         let header = header.ok_or(Error::Cryptographic)?;
-        let is_named = key.is_some();
-        let key = match key {
-            Some(key) => Some(Arc::clone(key)),
-            None => view::key_by_id(finder.authz, KeyId(header.key))?
-                .filter(|key| key.namespace == request.namespace && decrypts(key))
-                .map(|key| apply_dates(finder.authz, Arc::new(key)))
-                .transpose()?,
-        };
-        let version = Version(header.version);
-        let key = key
-            .filter(|key| key.id.0 == header.key && self.version.is_none_or(|it| it == version))
+        self.find_version(finder, key, header, permission)
+    }
+
+    /// Finds the key that the ciphertext names. Only the audit record shows that it is forbidden.
+    fn find_by_header(
+        &self,
+        finder: &VersionFinder<'_>,
+        request: &RequestContext,
+        permission: (Right, &[u8]),
+    ) -> Result<CandidateVersions, Error> {
+        let header = Header::parse(&self.ciphertext).map_err(|_| Error::Cryptographic)?;
+        let key = view::key_by_id(finder.authz, KeyId(header.key))?
+            .filter(|key| key.namespace == request.namespace)
             .ok_or(Error::Cryptographic)?;
-        let candidates = finder.find(
-            &key,
-            KeyUse::Decrypt,
-            VersionSelector { version: Some(version), ..self.version_selector() },
-            permission,
-        );
-        if !is_named && matches!(candidates, Err(Error::Forbidden)) {
+        let id = key.id;
+        let found = if decrypts(&key) {
+            let key = apply_dates(finder.authz, Arc::new(key))?;
+            self.find_version(finder, &key, header, permission)
+        } else {
+            Err(Error::Cryptographic)
+        };
+        found.map_err(|error| {
+            finder.authz.note_refused_item(&error, Some(id), None);
+            if error != Error::Forbidden {
+                return error;
+            }
             finder.authz.note_hidden_denial();
+            Error::Cryptographic
+        })
+    }
+
+    fn find_version(
+        &self,
+        finder: &VersionFinder<'_>,
+        key: &Arc<model::Key>,
+        header: Header,
+        permission: (Right, &[u8]),
+    ) -> Result<CandidateVersions, Error> {
+        let version = Version(header.version);
+        if key.id.0 != header.key || self.version.is_some_and(|wanted| wanted != version) {
             return Err(Error::Cryptographic);
         }
-        self.check(&key)?;
+        let selector = VersionSelector { version: Some(version), ..self.version_selector() };
+        let candidates = finder.find(key, KeyUse::Decrypt, selector, permission);
+        // These errors describe the key, so a caller who may not use it must not get them.
+        if !matches!(candidates, Err(Error::Forbidden)) {
+            self.check(key)?;
+        }
         match candidates {
-            Ok(_) if suite(&key, version) != Some(header.suite) => Err(Error::Cryptographic),
+            Ok(_) if suite(key, version) != Some(header.suite) => Err(Error::Cryptographic),
             // The header names a key version that never existed, so this cluster did not make the
             // ciphertext.
             Err(Error::NotFound(_)) => Err(Error::Cryptographic),

@@ -108,25 +108,36 @@ impl ReencryptItem {
         request: &RequestContext,
         key: &Arc<Key>,
     ) -> Result<(CandidateVersions, CandidateVersions), Error> {
-        let from = self.from.find(finder, request, Some(key))?;
+        let authz = finder.authz;
+        let from = self.from.find(finder, request, Some(key));
+        let from = from.inspect_err(|error| authz.note_refused_item(error, Some(key.id), None))?;
         let permission = (Right::ReencryptTo, self.aad());
         let to = match self.to_key.as_deref().map(KeyName::new) {
-            Some(Ok(to)) => load_other_key(finder.authz, &to, permission)?,
+            Some(Ok(to)) => load_other_key(authz, &to, permission),
             Some(Err(_)) => {
-                return Err(Error::invalid_field("to_key", "`to_key` must be a valid key name"));
+                Err(Error::invalid_field("to_key", "`to_key` must be a valid key name"))
             }
-            None => Arc::clone(key),
+            None => Ok(Arc::clone(key)),
         };
-        let candidates = finder.find(
-            &to,
-            KeyUse::Encrypt,
-            VersionSelector::exact_or_primary(self.to_version),
-            permission,
-        )?;
-        check::length("to_aad", self.aad().len(), AAD_MAX)?;
-        check_context("to_context", &to, self.context(&to))?;
-        check::encryption_scheme(&to, self.to_scheme, self.aad())?;
+        let to = to.inspect_err(|error| authz.note_refused_item(error, None, Some(key.id)))?;
+        let candidates = self
+            .find_target_version(finder, &to)
+            .inspect_err(|error| authz.note_refused_item(error, Some(to.id), Some(key.id)))?;
         Ok((from, candidates))
+    }
+
+    fn find_target_version(
+        &self,
+        finder: &VersionFinder<'_>,
+        to: &Arc<Key>,
+    ) -> Result<CandidateVersions, Error> {
+        let selector = VersionSelector::exact_or_primary(self.to_version);
+        let candidates =
+            finder.find(to, KeyUse::Encrypt, selector, (Right::ReencryptTo, self.aad()))?;
+        check::length("to_aad", self.aad().len(), AAD_MAX)?;
+        check_context("to_context", to, self.context(to))?;
+        check::encryption_scheme(to, self.to_scheme, self.aad())?;
+        Ok(candidates)
     }
 }
 
