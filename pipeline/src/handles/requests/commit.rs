@@ -1,6 +1,8 @@
 //! Commits a state change that a client requested. Each commit consumes a `Permit`, which proves
 //! that the request was authorized.
 
+use std::collections::BTreeSet;
+
 use model::{
     Attribution, CastVote, Change, CloseApproval, Command, CommandResponse, CreateSessionAccessKey,
     IssueRenewableToken, IssueToken, ReadSet, Receipt, ReceiptOf, RedeemLink, Reject, RenewToken,
@@ -180,8 +182,9 @@ impl CallerRequests {
         let tags =
             texts.map(|(name, text)| (name, self.shared.tags.tag(text.as_bytes()).to_string()));
         let signers = self.system.signer_details(&request.progress.signers)?;
-        let attribution =
+        let mut attribution =
             request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
+        number_repeated_names(&mut attribution.details);
         command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
         let _admitted = self.system.admit_material(&command.change, request.deadline).await?;
         let mut has_synced = false;
@@ -255,4 +258,26 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         | Receipt::Resumed(_)
         | Receipt::Drill(_) => None,
     }
+}
+
+/// A record's JSON form has one value for each name, which is the last. This renames the others to
+/// `NAME_2`, `NAME_3` and so on, so that they show too.
+fn number_repeated_names(details: &mut [(String, String)]) {
+    let mut taken = BTreeSet::new();
+    for (name, _) in details.iter_mut().rev() {
+        let base = name.clone();
+        let mut number = 1;
+        while !taken.insert(name.clone()) {
+            number += 1;
+            *name = format!("{base}_{number}");
+        }
+    }
+}
+
+#[test]
+fn details_with_one_name_are_numbered() {
+    let mut details =
+        ["reason", "force", "reason", "reason"].map(|name| (name.into(), String::new()));
+    number_repeated_names(&mut details);
+    assert_eq!(details.map(|(name, _)| name), ["reason_3", "force", "reason_2", "reason"]);
 }
