@@ -7,6 +7,7 @@ import pytest
 from cryptography.hazmat.primitives import hashes, keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, padding
 
+import kmip
 from protocols import b64
 from world import ALGORITHMS, CLOUD_KEY, MATERIAL, PLAINTEXT, Caller, World, unique
 
@@ -110,3 +111,21 @@ def test_an_approval_holds_for_one_public_key(world):
         world.setup(operation, {"{name}": under})
     world.setup("create_key", {"name": under} | ALGORITHMS["public"])
     assert export(world.exporter, key, under).is_held
+
+
+def test_an_approval_holds_for_one_version_of_a_symmetric_wrapping_key(world):
+    key, under = world.key("imported"), world.key("wrapping")
+    kmip_key, kmip_under = world.key("kmip"), world.key("kmip")
+    caller = Caller(world, ["user", "officer"])
+    world.add_policy("permit", caller, "export_keys", "wrap")
+    world.add_rule("export_keys")
+    get = [kmip.text(kmip.IDENTIFIER, kmip_key.id), kmip.wrapping(kmip_under.id)]
+    for send, operation, change in [
+        (lambda: export(caller, key.name, under.name), "rotate_key", {"{name}": under.name}),
+        (lambda: caller.kmip.send("Get", get), "update_key", {"{name}": kmip_under.name, "description": "changed"}),
+    ]:
+        world.approve(world.approver, send()).checked()
+        send().checked()
+        world.approve(world.approver, send()).checked()
+        world.setup(operation, change)
+        assert send().is_held

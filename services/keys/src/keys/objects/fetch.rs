@@ -216,6 +216,8 @@ fn find_wrapping_key(
 ) -> Result<CandidateVersions, Error> {
     let permission = (Right::Wrap, &[][..]);
     let key = load_other_key(authz, &wrapping.key, permission)?;
+    // Approvers agree to one recipient, whose key must not be replaced afterwards.
+    authz.add_approval_target(&key);
     let candidates = VersionFinder::new(authz).find(
         &key,
         KeyUse::RawWrap,

@@ -1,7 +1,7 @@
 //! Exports a key version's material, if the key's `export` setting allows it.
 
 use model::Key;
-use model_types::{Export, KeyFormat, KeyName, KeyUse, Purpose, Right, Scheme, Version};
+use model_types::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
 use pipeline::{
     AuthorizationContext, Error, ExportKeys, OperationInput, PendingResult, Permit, RequestContext,
 };
@@ -84,10 +84,8 @@ impl KeyService {
                 return Ok((candidates, None));
             };
             let under = load_other_key(authz, under, (Right::Wrap, &[]))?;
-            // Approvers agree to one recipient, whose public key must not be replaced afterwards.
-            if under.purpose == Purpose::PublicOnly {
-                authz.add_approval_target(&under);
-            }
+            // Approvers agree to one recipient, whose key must not be replaced afterwards.
+            authz.add_approval_target(&under);
             let wrapping = finder.find(
                 &under,
                 KeyUse::Wrap,
