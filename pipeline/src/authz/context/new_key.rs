@@ -2,7 +2,7 @@
 
 use model::Key;
 use model_types::{NewKeyContext, Right, Scope};
-use policy::{AttributeSet, Context, Effect, Statement};
+use policy::{AttributeSet, Context, Effect, Policy, Statement};
 
 use super::AuthorizationContext;
 use crate::{Caller, Error, ProtectedResource};
@@ -17,9 +17,25 @@ impl AuthorizationContext<'_> {
         let context = Context { new_key, key: Some(&named), ..self.policy_context() };
         for caller in self.caller.with_ancestors() {
             let verdict = self.verdict(&resource, caller, Right::CreateKey, context);
-            if !verdict.is_allowed && verdict.mentions.contains(AttributeSet::KEY) {
+            let limits_names = |policy: &Policy, effect| {
+                policy.statements().iter().any(|statement| {
+                    statement.effect() == effect
+                        && statement.mentions().contains(AttributeSet::KEY)
+                        && statement.matches_action(Right::CreateKey)
+                        && statement.matches_principal(&caller.subject)
+                })
+            };
+            // A caller who may create no key at all can still name keys.
+            let is_limited =
+                verdict.forbids().any(|forbid| limits_names(&forbid.policy, Effect::Forbid))
+                    || resource.policies().any(|policy| limits_names(policy, Effect::Permit));
+            if !verdict.is_allowed && is_limited {
                 self.checks.borrow_mut().add(&verdict)?;
-                return Err(Error::Forbidden);
+                return Err(Error::ForbiddenBySetting(
+                    "a policy on `create_key` limits the names that you may give to keys, and does \
+                     not allow this name for this key"
+                        .into(),
+                ));
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! The key service on an in-process node: each test sends typed requests and checks the responses.
 
+mod aliases;
 mod backup_before_use;
 mod dates;
 mod error_details;

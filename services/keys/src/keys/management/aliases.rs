@@ -37,8 +37,11 @@ impl KeyService {
             }
             let namespace = &authz.request().namespace;
             let new = load_key(authz, key)?;
-            authz.check_further_name(&new, name)?;
-            let before = match (view::alias(authz, namespace, name)?, condition) {
+            let existing = view::alias(authz, namespace, name)?;
+            if existing.is_none() {
+                authz.check_further_name(&new, name)?;
+            }
+            let before = match (existing, condition) {
                 (None, AliasCondition::Present) => return Err(alias_not_found(name)),
                 (Some(before), AliasCondition::Any | AliasCondition::Present) => before,
                 // The state machine rejects an alias that exists, unless this request is a retry.
