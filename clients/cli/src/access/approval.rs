@@ -12,6 +12,7 @@ use wire::{
 };
 
 use crate::choice::one_of;
+use crate::display::lifetime::Lifetime;
 use crate::display::output::{confirm, count, facts, list, notice, or_dash, rows, write};
 use crate::display::page::{Page, Table};
 use crate::display::printable;
@@ -111,7 +112,8 @@ impl Decide {
 }
 
 async fn execute(client: &Client, id: &str, file: Option<PathBuf>) -> Result<(), CliError> {
-    if stdout().is_terminal() && client.approval(id).await?.returns_secret() {
+    let approval = client.approval(id).await?;
+    if stdout().is_terminal() && approval.returns_secret() {
         return Err(CliError::local(
             "the response contains a secret: repeat the original command, or redirect the output to a file",
         ));
@@ -125,6 +127,9 @@ async fn execute(client: &Client, id: &str, file: Option<PathBuf>) -> Result<(),
     }
     let response = client.execute_approval(id, &secrets).await?;
     notice(format!("executed {id}"));
+    if let Some(lifetime) = Lifetime::of_approved(client, &approval, &response.body).await {
+        notice(format!("the new credential {lifetime}"));
+    }
     if response.body.is_empty() {
         return Ok(());
     }

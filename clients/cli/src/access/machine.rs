@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueHint};
 use client::{Client, Place};
 use model_types::Network;
-use model_types::limits::MACHINE_SECRET_TTL_DEFAULT;
 use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines, Span};
 
 use crate::display::lifetime::Lifetime;
@@ -124,7 +123,7 @@ impl Secret {
                 }
                 // With `-o name`, print the new secret instead of its id, as `token create` does,
                 // because the secret cannot be retrieved later.
-                let lifetime = Lifetime::For(ttl.unwrap_or(Span(MACHINE_SECRET_TTL_DEFAULT.0)));
+                let lifetime = Lifetime::of_machine_secret(ttl);
                 if global.format == Format::Name {
                     global.note_lifetime("secret", lifetime);
                     return global.show(&created.value, |_| secret_field.1);

@@ -145,7 +145,7 @@ impl Create {
         let Self { name, ttl, no_expiry, roles, no_role, source, child, renewable } = self;
         let mut warnings = Vec::new();
         if ttl.is_none() && !no_expiry && !child {
-            warnings.push("this token never expires: use --ttl, or confirm with --no-expiry");
+            warnings.push("limit this token's lifetime with --ttl, or confirm with --no-expiry");
         }
         if roles.is_empty() && !no_role {
             warnings.push(
@@ -169,7 +169,7 @@ impl Create {
             let scope = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
             CliError::from(error).with_tip(|error| tip::forbidden(error, Some(scope)).filter(|_| reaches_cluster))
         })?;
-        let lifetime = if child { Lifetime::WithParent(body.ttl) } else { Lifetime::of(body.ttl) };
+        let lifetime = Lifetime::of_token(client, &body).await;
         let fields = [("id", created.id.clone()), ("token", created.token.clone())];
         global.show_credential("token", lifetime, &created, fields)?;
         warn(warnings);
