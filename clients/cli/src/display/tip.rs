@@ -3,7 +3,7 @@
 
 use client::{Error, Place};
 use model_types::Right;
-use wire::Code;
+use wire::{Code, CreateKey};
 
 use crate::{CliError, GlobalOptions, access::jwt};
 
@@ -67,6 +67,21 @@ pub(crate) fn is_absent(error: &Error) -> bool {
 /// Returns a tip for a permission error, or `None` for a 403 that explains itself, such as missing
 /// signatures.
 pub(crate) fn forbidden(error: &Error, scope: Option<&str>) -> Option<String> {
+    explain_denial(error, scope, "")
+}
+
+/// Like [`forbidden`], for a request that creates a key, whose name and labels policies can read.
+pub(crate) fn forbidden_new_key(error: &Error, key: &CreateKey, namespace: &str) -> Option<String> {
+    let labels = key.labels.iter().flatten().map(|(name, value)| {
+        format!(" --label '{}'", format!("{name}={value}").replace('\'', r"'\''"))
+    });
+    let options = format!(" --new-key {}{}", key.name, labels.collect::<String>());
+    let scope = format!("in the namespace {namespace} (see --namespace)");
+    missing_right(error).filter(|right| *right == Right::CreateKey)?;
+    explain_denial(error, Some(&scope), &options)
+}
+
+fn explain_denial(error: &Error, scope: Option<&str>, options: &str) -> Option<String> {
     let right = missing_right(error)?;
     let scope = scope.filter(|_| !right.is_cluster_scoped());
     let scope = scope.map_or_default(|scope| format!("the request was made {scope}. "));
@@ -79,7 +94,7 @@ pub(crate) fn forbidden(error: &Error, scope: Option<&str>) -> Option<String> {
     let key = if is_key_scoped { " --key KEY" } else { "" };
     Some(format!(
         "{scope}A `forbid` overrules a role{only}. An auditor or admin sees the cause with \
-         `strongroom explain {right}{key} --principal PRINCIPAL`; `strongroom whoami` shows yours"
+         `strongroom explain {right}{key}{options} --principal PRINCIPAL`; `strongroom whoami` shows yours"
     ))
 }
 
@@ -136,6 +151,15 @@ mod tests {
         }
         let unsigned = api_error(Code::Forbidden, "`development` needs the signatures of 1");
         assert_eq!(forbidden(&unsigned, None), None);
+    }
+
+    #[test]
+    fn the_tip_for_a_new_key_has_its_name_and_labels() {
+        let error = api_error(Code::Forbidden, "`create_key` needs a policy that permits it");
+        let labels = Some([("kind".into(), "a b".into())].into());
+        let key = CreateKey { name: "cust-1".into(), labels, ..CreateKey::default() };
+        let tip = forbidden_new_key(&error, &key, "shop").unwrap();
+        assert!(tip.contains("explain create_key --new-key cust-1 --label 'kind=a b' --"), "{tip}");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use wire::{
 
 use crate::CliError;
 use crate::choice::one_of;
+use crate::display::tip;
 use crate::input::values;
 
 #[derive(Args, Debug)]
@@ -97,27 +98,32 @@ pub(super) async fn with_release_tip(
     CliError::from(error).with_tip(|_| is_deleted.then_some(tip))
 }
 
+/// Creates a key, and adds a tip to the errors that have a usual cause.
+pub(super) async fn send(client: &Client, body: &CreateKey) -> Result<Key, CliError> {
+    let error = match client.create_key(body).await {
+        Ok(key) => return Ok(key),
+        Err(error) => with_release_tip(client, &body.name, error).await,
+    };
+    let namespace = client.namespace_name().unwrap_or("default");
+    Err(error.with_tip(|error| tip::forbidden_new_key(error, body, namespace)))
+}
+
 impl Create {
     pub(super) async fn run(self, client: &Client) -> Result<Key, CliError> {
         let Some(file) = &self.public_key else {
-            let body = self.body();
-            return match client.create_key(&body).await {
-                Ok(key) => Ok(key),
-                Err(error) => Err(with_release_tip(client, &body.name, error).await),
-            };
+            return send(client, &self.body()).await;
         };
         // Checked here too, so that a private key is never sent by mistake.
         let text = files::decode_text(&files::read(file).map_err(CliError::unreadable)?).ok();
         let pem = text.filter(|it| crypto::key::spki_from_pem(it).is_some()).ok_or_else(|| {
             CliError::in_file(
                 file,
-                "it must contain one PEM block `PUBLIC KEY`\ntip: convert it with `openssl pkey -pubin -in FILE`, \
+                "it must contain one PEM block `PUBLIC KEY`\ntip: convert it with `openssl pkey -pubout -in FILE` \
+                 for a private key, or else with `openssl pkey -pubin -in FILE`, \
                  `openssl x509 -pubkey -noout -in FILE` or `ssh-keygen -e -m pkcs8 -f FILE`",
             )
         })?;
-        Ok(client
-            .create_key(&CreateKey { public_key: Some(pem.to_string()), ..self.body() })
-            .await?)
+        send(client, &CreateKey { public_key: Some(pem.to_string()), ..self.body() }).await
     }
 
     fn body(self) -> CreateKey {

@@ -74,7 +74,7 @@ impl Import {
                 // Validate the material before creating the key, so that a mistake leaves no empty
                 // key behind.
                 let material = self.check(algorithm, decoded)?;
-                client.create_key(&new_key).await?;
+                super::create::send(client, &new_key).await?;
                 material
             }
             Err(error) => return Err(error.into()),
