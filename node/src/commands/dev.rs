@@ -4,6 +4,7 @@ mod aws;
 mod cluster;
 mod console;
 mod files;
+mod first_start;
 mod kmip;
 mod listeners;
 mod lock;

@@ -22,7 +22,7 @@ use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind, create_dir};
 use super::ports::NodePorts;
 use super::prepare::prepare;
 use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
-use super::{console, files, kmip, listeners, members};
+use super::{console, files, first_start, kmip, listeners, members};
 use crate::admin::{self, AWAITING_PIN, AdminClient, NodeView};
 use crate::commands::membership;
 
@@ -98,6 +98,8 @@ pub(super) async fn run(cluster: DevOptions, format: Format) -> Result<(), Strin
     tokio::pin!(shutdown);
     let dir = create_dir(&data_dir)?;
     let _running = ClusterLock::acquire(&dir).await?;
+    first_start::set_aside_unfinished(&dir)
+        .map_err(|error| format!("{}: {error}", dir.display()))?;
     let node_ports = NodePorts::choose(base_port, nodes, &dir)?;
     let ports = Ports { bases: &node_ports.bases, peers_advertised: peer_advertise_base_port };
     let mut plan = ClusterPlan::new(nodes, dir, ports, hsm, zones)?;
@@ -168,6 +170,7 @@ pub(super) async fn run(cluster: DevOptions, format: Format) -> Result<(), Strin
         aws_region.as_deref(),
     )
     .map_err(|error| error.to_string())?;
+    first_start::finish(&plan.dir).map_err(|error| error.to_string())?;
     if format == Format::Json {
         // Keep the cluster running even if stdout is closed.
         let _ = cli::print(&description.to_string());

@@ -7,7 +7,7 @@ use std::path::Path;
 use crypto::sign::OperatorKey;
 
 use super::plan::{ClusterPlan, PlannedNode, SlotKind};
-use super::softhsm;
+use super::{first_start, softhsm};
 use crate::secret_file;
 
 /// Creates the files for a first start. Returns `true` if the directory already has a cluster to
@@ -36,7 +36,7 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
         return Ok(true);
     }
     let entries = fs::read_dir(&plan.dir).map_err(|error| error.to_string())?;
-    if entries.count() > 0 {
+    if entries.count() > 0 && !first_start::is_unfinished(&plan.dir) {
         let dir = plan.dir.display();
         return Err(format!(
             "{dir} is not empty and does not contain a complete cluster: use another directory, \
@@ -50,6 +50,7 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
 
 fn create_files(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> {
     let io = |error: std::io::Error| error.to_string();
+    first_start::begin(&plan.dir).map_err(io)?;
     let operator = OperatorKey::generate().map_err(|error| error.to_string())?;
     secret_file::write(&plan.operator_key(), operator.to_pem().as_bytes()).map_err(io)?;
     for node in &plan.nodes {
