@@ -20,7 +20,8 @@ mod unhandled;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, Parser, Subcommand};
+use cli::OperationCommand;
 use model_types::LongWait;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
@@ -41,14 +42,20 @@ struct Arguments {
     command: Command,
 }
 
-/// The cryptographic commands alone. Scripts run them in loops, and building the parser of all
-/// commands would take a third of their time.
+/// The arguments of a few commands. Scripts run the cryptographic commands in loops, and building the
+/// parser of all commands would take a third of their time.
 #[derive(Debug, Parser)]
-struct OperationArguments {
+struct OperationArguments<C: Subcommand> {
     #[command(flatten)]
     global: cli::GlobalOptions,
     #[command(subcommand)]
-    command: cli::OperationCommand,
+    command: C,
+}
+
+/// Parses the arguments as one of the commands in `C`.
+fn parse_as<C: Subcommand>(wrap: fn(C) -> OperationCommand) -> Result<Arguments, clap::Error> {
+    let OperationArguments { global, command } = OperationArguments::try_parse()?;
+    Ok(Arguments { global, command: Command::Cluster(cli::Command::Operation(wrap(command))) })
 }
 
 fn main() -> ExitCode {
@@ -59,12 +66,9 @@ fn main() -> ExitCode {
     {
         LongWait::set_divisor(divisor);
     }
-    let parsed = match OperationArguments::try_parse() {
-        Ok(OperationArguments { global, command }) => {
-            Ok(Arguments { global, command: Command::Cluster(cli::Command::Operation(command)) })
-        }
-        Err(_) => Arguments::try_parse(),
-    };
+    let parsed = parse_as(OperationCommand::File)
+        .or_else(|_| parse_as(std::convert::identity))
+        .or_else(|_| Arguments::try_parse());
     let written = match parsed {
         Err(error) => {
             // Help or a usage error must be printed, so parse again with the examples and the

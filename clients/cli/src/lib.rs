@@ -59,7 +59,7 @@ pub use global::{GlobalOptions, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
 pub use key::Command as KeyCommand;
 pub use key::recover::{Recover, Recovery};
-pub use operations::OperationCommand;
+pub use operations::{FileCommand, OperationCommand};
 pub use status::{LocalNode, Status};
 
 #[derive(Debug, Subcommand)]

@@ -18,14 +18,8 @@ use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum OperationCommand {
-    /// Encrypt a file or a pipe of any size
-    ///
-    /// Requires the policy action `make_data_key`, not `encrypt`.
-    Encrypt(file::Encrypt),
-    /// Decrypt a file that `encrypt` wrote, an envelope, or a ciphertext from the API
-    ///
-    /// Requires the policy action `decrypt`.
-    Decrypt(file::Decrypt),
+    #[command(flatten)]
+    File(FileCommand),
     /// Re-encrypt ciphertexts or files under a key's primary version, or under another key
     ///
     /// Requires the policy actions `reencrypt_from` on the old key and `reencrypt_to` on the new
@@ -75,11 +69,23 @@ pub enum OperationCommand {
     Random(random::Random),
 }
 
+#[derive(Debug, Subcommand)]
+pub enum FileCommand {
+    /// Encrypt a file or a pipe of any size
+    ///
+    /// Requires the policy action `make_data_key`, not `encrypt`.
+    Encrypt(file::Encrypt),
+    /// Decrypt a file that `encrypt` wrote, an envelope, or a ciphertext from the API
+    ///
+    /// Requires the policy action `decrypt`.
+    Decrypt(file::Decrypt),
+}
+
 impl OperationCommand {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         match self {
-            Self::Encrypt(encrypt) => file::encrypt(encrypt, global).await,
-            Self::Decrypt(decrypt) => file::decrypt(decrypt, global).await,
+            Self::File(FileCommand::Encrypt(encrypt)) => file::encrypt(encrypt, global).await,
+            Self::File(FileCommand::Decrypt(decrypt)) => file::decrypt(decrypt, global).await,
             Self::Reencrypt(reencrypt) => ciphertext::reencrypt(reencrypt, global).await,
             Self::DataKey(data_key) => ciphertext::data_key(data_key, global).await,
             Self::DataKeyPair(pair) => agreement::data_key_pair(pair, global).await,
