@@ -15,8 +15,8 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use futures_util::{StreamExt, stream};
 use wire::{CreateKey, Encrypt};
 
-/// One command on each line, in an order in which all succeed. `@` is the number of the run, and
-/// `> FILE` keeps the output.
+/// One command on each line, in an order in which all succeed. `@` is the number of the run,
+/// `CALLER` is the caller's principal, and `> FILE` keeps the output.
 const COMMANDS: &str = include_str!("commands.txt");
 /// For each key in the cluster, the inputs have this many ciphertexts and bytes.
 const CIPHERTEXTS_PER_KEY: usize = 10;
@@ -77,8 +77,9 @@ async fn prepare(cluster: &DevCluster, new_keys: Range<usize>, folder: &Path) {
 
 /// Returns the milliseconds of each command.
 fn run_all(cluster: &DevCluster, folder: &Path, run: usize) -> Vec<f64> {
+    let caller = format!("token:{}", cluster.token.split('.').nth(1).expect("a token has an id"));
     let time = |line: &str| {
-        let line = line.replace('@', &run.to_string());
+        let line = line.replace('@', &run.to_string()).replace("CALLER", &caller);
         let (arguments, output) = line.split_once(" > ").unwrap_or((&line, "output"));
         let mut command = command_line(cluster);
         command.args(arguments.split(' ')).current_dir(folder);
