@@ -8,7 +8,7 @@ use model::{
     IssueRenewableToken, IssueToken, ReadSet, Receipt, ReceiptOf, RedeemLink, Reject, RenewToken,
     RequestApproval, RevokeGrant, RevokeToken, SetTokenLifetime, TypedChange,
 };
-use model_types::Revision;
+use model_types::{Action, Revision};
 use tracing::info;
 
 use super::guards::GuardVerdict;
@@ -182,8 +182,9 @@ impl CallerRequests {
         let tags =
             texts.map(|(name, text)| (name, self.shared.tags.tag(text.as_bytes()).to_string()));
         let signers = self.system.signer_details(&request.progress.signers)?;
-        let mut attribution =
-            request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
+        let key_id = read_set.as_deref().and_then(|it| key_id_detail(request.action, it));
+        let details = tags.chain(caller.audit_details()).chain(signers).chain(key_id);
+        let mut attribution = request.attribution(details.collect());
         number_repeated_names(&mut attribution.details);
         command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
         let _admitted = self.system.admit_material(&command.change, request.deadline).await?;
@@ -258,6 +259,27 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         | Receipt::Resumed(_)
         | Receipt::Drill(_) => None,
     }
+}
+
+/// The record of a grant or a key's policy has only the key's name, which other keys can have at other
+/// times. This detail says which key it was.
+fn key_id_detail(action: Action, read_set: &ReadSet) -> Option<(String, String)> {
+    let by_name = [
+        Action::CreateGrant,
+        Action::RevokeGrant,
+        Action::RetireGrant,
+        Action::PutPolicy,
+        Action::DeletePolicy,
+        Action::PutPolicyDocument,
+    ];
+    if !by_name.contains(&action) {
+        return None;
+    }
+    let ids = read_set.anchors.iter().filter_map(|entry| {
+        if let model::ReadSetEntry::Key { id, .. } = entry { Some(id) } else { None }
+    });
+    let ids = Vec::from_iter(BTreeSet::from_iter(ids));
+    if let [id] = ids[..] { Some(("key_id".into(), id.to_string())) } else { None }
 }
 
 /// A record's JSON form has one value for each name, which is the last. This renames the others to

@@ -257,3 +257,31 @@ fn a_name_selects_only_the_key_that_has_it_now() {
     let gained = fixture.search_key("cust-1.", "put_alias", None);
     assert_eq!(json!(gained[0].details), json!({"alias": "a", "partial": "true"}));
 }
+
+#[test]
+fn a_grant_stays_with_its_key_when_a_name_is_restored() {
+    let fixture = Fixture::start();
+    let root = fixture.node.root();
+    let name = || key_name("bob");
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        ids.push(root.create_key(new_key("bob")).unwrap().key.id.to_string());
+        let new = Box::new(values::CreateGrant {
+            grantee: root.create_token(&[]).unwrap().principal,
+            operations: vec![model_types::GrantOperation::Decrypt],
+            ..values::CreateGrant::default()
+        });
+        root.send(&requests::CreateGrant { name: name(), new }).unwrap();
+        root.send(&requests::ScheduleKeyDestruction { name: name(), after: None, force: true })
+            .unwrap();
+        root.send(&requests::ReleaseKeyName { name: name() }).unwrap();
+        fixture.node.advance(Span(1_000));
+    }
+    let first = || key_name(&format!("deleted-{}", ids[0]));
+    root.send(&requests::CancelKeyDestruction { name: first() }).unwrap();
+    root.send(&requests::RestoreKeyName { name: first() }).unwrap();
+    for id in &ids {
+        let found = fixture.search_key(id, "create_grant", None);
+        assert!(matches!(&found[..], [own] if own.details["key_id"] == *id), "{found:?}");
+    }
+}
