@@ -19,6 +19,8 @@ const ENVELOPE_INPUT_MAX: u64 = 3 * envelope::PLAINTEXT_MAX as u64;
 const WRAPPED_KEY_CHARACTERS: usize = 160;
 /// The first two bytes of a text are a larger number than this.
 const WRAPPED_KEY_MAX: usize = 512;
+/// No key has this many versions, so a header with a larger number is the start of something else.
+const VERSION_MAX: u32 = 1 << 28;
 /// An RSA ciphertext has no header, and is as long as the modulus.
 const RSA_CIPHERTEXT_BYTES: [usize; 3] = [256, 384, 512];
 
@@ -67,7 +69,8 @@ impl DecryptInput {
             return Ok(Self::Envelope(ciphertext.0));
         }
         let may_be_rsa = RSA_CIPHERTEXT_BYTES.contains(&ciphertext.0.len());
-        if crypto::Header::parse(&ciphertext.0).is_ok() || (may_be_rsa && has_key) {
+        let header = crypto::Header::parse(&ciphertext.0);
+        if header.is_ok_and(|header| header.version < VERSION_MAX) || (may_be_rsa && has_key) {
             return Ok(Self::Ciphertext(ciphertext));
         }
         // The cluster decides whether a data key that this program cannot parse is valid.
@@ -142,6 +145,18 @@ mod tests {
         ] {
             let input = DecryptInput::read(&mut file.as_bytes(), true);
             assert_eq!(input.is_ok(), is_accepted, "{file}");
+        }
+    }
+
+    #[test]
+    fn every_valid_test_vector_is_recognized() {
+        let vectors = include_str!("../../../../docs/reference/envelope-vectors.json");
+        let vectors: serde_json::Value = serde_json::from_str(vectors).unwrap();
+        let all = vectors["envelopes"].as_array().unwrap();
+        for vector in all.iter().filter(|vector| vector["plaintext"].is_string()) {
+            let bytes = hex::decode(vector["envelope"].as_str().unwrap()).unwrap();
+            let input = DecryptInput::read(&mut &bytes[..], false).unwrap();
+            assert!(matches!(input, DecryptInput::Envelope(_)), "{}", vector["name"]);
         }
     }
 
