@@ -426,6 +426,24 @@ def test_a_request_outlives_its_cancelled_caller(service: KeyService, ca: str, b
     assert service.requests == 1
 
 
+def test_few_requests_outlive_their_cancelled_callers(service: KeyService, ca: str) -> None:
+    async def main() -> int:
+        async with AsyncClient(service.node.address, cacert=ca) as client:
+            envelopes = client.envelopes(cache=LIMITS)
+            service.responds.clear()
+            calls = [asyncio.create_task(envelopes.encrypt("a", b"", aad=b"%d" % number)) for number in range(40)]
+            await asyncio.sleep(0)
+            for call in calls:
+                call.cancel()
+            await asyncio.wait(calls)
+            others = asyncio.all_tasks() - {asyncio.current_task()}
+            service.responds.set()
+            await asyncio.wait(others)
+            return len(others)
+
+    assert asyncio.run(main()) == 32
+
+
 def test_errors_say_what_to_do(service: KeyService, client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(problems.CryptographicFailure, match=r"an encrypted file.*`reader`"):
         client.envelopes().decrypt("a", b"SRSTREAM" + bytes(30_000))

@@ -211,6 +211,16 @@ def test_a_writer_without_a_block_is_abandoned_with_a_warning(
         envelopes.reader("a", io.BytesIO(sink.getvalue()))
 
 
+def test_closing_in_an_except_clause_does_not_pretend_to_succeed(envelopes: Envelopes) -> None:
+    writer = envelopes.writer("a", io.BytesIO())
+    try:
+        raise Interrupted
+    except Interrupted:
+        with pytest.raises(Interrupted, match="incomplete"):
+            writer.close()
+        writer.close()
+
+
 def test_closing_inside_the_block_leaves_the_decision_to_its_end(envelopes: Envelopes) -> None:
     sink = io.BytesIO()
     with suppress(Interrupted), envelopes.writer("a", sink) as writer:

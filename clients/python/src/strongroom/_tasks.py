@@ -19,7 +19,7 @@ lazy import anyio
 from ._nonblocking import event_loop
 
 BACKGROUND_MAX = 32
-"""Bounds the threads or tasks that wait for a cluster which does not respond."""
+"""Bounds the threads or tasks that can wait for a slow cluster without a caller."""
 
 
 class Signal:
@@ -65,10 +65,10 @@ class Tasks:
         cls._background.add(thread)
         return True
 
-    @staticmethod
-    def start_detached(work: Callable[[], None]) -> bool:
+    @classmethod
+    def start_detached(cls, work: Callable[[], None]) -> bool:
         """Start work that must outlive a cancelled caller, and return whether it was started. Threads need none."""
-        return _uses_gevent() and _start(work) is not None
+        return _uses_gevent() and cls.start_in_background(work)
 
     @staticmethod
     def run_copies(work: Callable[[], None], count: int) -> None:
@@ -94,8 +94,6 @@ class AsyncTasks:
     """Tasks of asyncio or Trio, which are cancelled when their event loop ends."""
 
     _background: ClassVar[weakref.WeakKeyDictionary[object, set[object]]] = weakref.WeakKeyDictionary()
-    _detached: ClassVar[set[object]] = set()
-    """An event loop refers to its tasks only weakly."""
 
     @classmethod
     def start_in_background(cls, work: Callable[[], Coroutine[Any, Any, None]]) -> bool:
@@ -105,7 +103,8 @@ class AsyncTasks:
         if len(running) >= BACKGROUND_MAX:
             return False
         if loop:
-            task = loop.create_task(work(), context=contextvars.Context())
+            # A task that is cancelled before its first step would not run its `finally` clauses.
+            task = asyncio.Task(work(), loop=loop, context=contextvars.Context(), eager_start=True)
             running.add(task)
             task.add_done_callback(running.discard)
             return True
@@ -123,14 +122,7 @@ class AsyncTasks:
     @classmethod
     def start_detached(cls, work: Callable[[], Coroutine[Any, Any, None]]) -> bool:
         """Start work that must outlive a cancelled caller, and return whether it was started."""
-        if loop := event_loop():
-            # A task that is cancelled before its first step would not run its `finally` clauses.
-            task = asyncio.Task(work(), loop=loop, context=contextvars.Context(), eager_start=True)
-            cls._detached.add(task)
-            task.add_done_callback(cls._detached.discard)
-        else:
-            sys.modules["trio"].lowlevel.spawn_system_task(work)
-        return True
+        return cls.start_in_background(work)
 
     @staticmethod
     async def run_copies(work: Callable[[], Coroutine[Any, Any, None]], count: int) -> None:

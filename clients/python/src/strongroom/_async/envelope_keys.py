@@ -135,7 +135,7 @@ class AsyncDataKeys:
                 key.is_renewing = False
 
     async def _fetch_detached(self, client: AsyncRefusals, fetch: Fetch, *, is_batch: bool) -> None:
-        """A request that other calls can share goes on if this call is cancelled."""
+        """A request that other calls can share goes on if this call is cancelled, unless too many are running."""
         errors: list[Exception] = []
 
         async def send() -> None:

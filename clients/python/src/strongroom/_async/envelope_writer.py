@@ -71,8 +71,11 @@ class AsyncEnvelopeWriter(AsyncStreamBase):
             self._guard.is_closed = True
         elif self._is_wrapper_collected:
             self._abandon("its wrapper was never closed")
-        elif (error := sys.exception()) is not None and error is not self._exception_at_open:
+        elif (error := sys.exception()) is not None and error is not self._exception_at_open and not self.closed:
             self._abandon(f"it was closed during a {type(error).__name__}")
+            # This changes nothing in a `finally` clause, but an `except` clause must not go on as if all were written.
+            error.add_note("The encrypted file is incomplete. Close a writer after the `except` clause, not in it.")
+            raise error
         else:
             await self._complete()
 

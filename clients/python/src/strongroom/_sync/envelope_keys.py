@@ -136,7 +136,7 @@ class DataKeys:
                 key.is_renewing = False
 
     def _fetch_detached(self, client: Refusals, fetch: Fetch, *, is_batch: bool) -> None:
-        """A request that other calls can share goes on if this call is cancelled."""
+        """A request that other calls can share goes on if this call is cancelled, unless too many are running."""
         errors: list[Exception] = []
 
         def send() -> None:

@@ -35,7 +35,7 @@ class Sessions(Caller):
         The arguments are those of `login`. Each login uses the current content of `jwt_file` or `secret_file`.
         """
         given = list(without_none({"jwt": jwt, "jwt_file": jwt_file, "secret": secret, "secret_file": secret_file}))
-        needed = {"certificate": None, "machine": "secret"}.get(method, "jwt")
+        needed = {"certificate": None, "machine": "secret", "token": "secret", "link": "secret"}.get(method, "jwt")
         if [name.removesuffix("_file") for name in given] != ([needed] if needed else []):
             expected = f"either `{needed}` or `{needed}_file`" if needed else "no JWT or secret"
             raise ConfigurationError(f"a {method} login takes {expected}; got {', '.join(given) or 'neither'}")
