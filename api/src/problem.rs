@@ -229,8 +229,10 @@ fn permission_message(action: Action) -> String {
     };
     let roles: Vec<String> = right.roles().map(|role| format!("`{role}`")).collect();
     if roles.is_empty() {
+        let wrapping = "; a wrapped export also needs `wrap` on the wrapping key";
+        let wrapping = if action == Action::ExportKey { wrapping } else { "" };
         return format!(
-            "`{right}` is in no role: it needs a policy that permits it, and none that forbids it"
+            "`{right}` is in no role: it needs a policy that permits it, and none that forbids it{wrapping}"
         );
     }
     let scope = if right.is_cluster_scoped() { " at the cluster" } else { "" };

@@ -58,7 +58,12 @@ fn a_denial_names_the_required_role() {
             Action::ThawNamespace,
             format!("`thaw_namespace` needs the role `admin` at the cluster {or}"),
         ),
-        (Action::ExportKey, format!("`export_key` is in no role: {policy}")),
+        (
+            Action::ExportKey,
+            format!(
+                "`export_key` is in no role: {policy}; a wrapped export also needs `wrap` on the wrapping key"
+            ),
+        ),
     ] {
         assert_eq!(
             status_and_detail(ApiError::from(Error::Forbidden).for_action(action)),
