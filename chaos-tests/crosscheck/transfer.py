@@ -19,7 +19,7 @@ from trial import MESSAGE, Key, Trial
 X25519 = hpke.Suite(hpke.KEM.X25519, hpke.KDF.HKDF_SHA256, hpke.AEAD.AES_256_GCM)
 WRAPPING: dict[str, list[Scheme]] = {
     "aes": ["aes-kwp"],
-    "rsa": ["rsa-oaep-sha256", "rsa-aes-kwp"],
+    "rsa": ["rsa-oaep-sha256", "rsa-aes-kwp", "rsa-oaep-sha1", "rsa-aes-kwp-sha1"],
     "x25519": ["hpke-x25519"],
 }
 
@@ -46,7 +46,7 @@ def wrapping(trial: Trial, key: Key) -> None:
     private: Any = load(key.algorithm, key.material).private if is_pair(key.algorithm) else key.material
     public = private.public_key() if is_pair(key.algorithm) else private
     for scheme in WRAPPING[key.algorithm.partition("-")[0]]:
-        for material in [b"x", MESSAGE[:32] if scheme == "rsa-oaep-sha256" else MESSAGE[:-3]]:
+        for material in [b"x", MESSAGE[:32] if scheme.startswith("rsa-oaep") else MESSAGE[:-3]]:
             ours = trial.client.wrap(key.name, material, scheme=scheme).wrapped
             trial.same(f"{scheme} of {key.name}", _unwrap(scheme, private, ours), material)
             opened = trial.client.unwrap(key.name, _wrap(scheme, public, material)).key_material
@@ -82,15 +82,19 @@ def _material(algorithm: Algorithm) -> bytes:
     return os.urandom(bits // 8)
 
 
+def _oaep(scheme: Scheme) -> Any:
+    return oaep_with("sha1" if scheme.endswith("sha1") else "sha256")
+
+
 def _wrap(scheme: Scheme, public: Any, material: bytes, info: bytes = b"") -> bytes:
     if scheme == "aes-kwp":
         return aes_key_wrap_with_padding(public, material)
     if scheme == "hpke-x25519":
         return X25519.encrypt(material, public, info)
-    if scheme == "rsa-aes-kwp":
+    if scheme.startswith("rsa-aes-kwp"):
         aes = os.urandom(32)
-        return _wrap("rsa-oaep-sha256", public, aes) + _wrap("aes-kwp", aes, material)
-    return bytes(public.encrypt(material, oaep_with("sha256")))
+        return bytes(public.encrypt(aes, _oaep(scheme))) + _wrap("aes-kwp", aes, material)
+    return bytes(public.encrypt(material, _oaep(scheme)))
 
 
 def _unwrap(scheme: Scheme, private: Any, wrapped: bytes) -> bytes:
@@ -98,7 +102,7 @@ def _unwrap(scheme: Scheme, private: Any, wrapped: bytes) -> bytes:
         return aes_key_unwrap_with_padding(private, wrapped)
     if scheme == "hpke-x25519":
         return X25519.decrypt(wrapped, private, b"")
-    if scheme == "rsa-aes-kwp":
+    if scheme.startswith("rsa-aes-kwp"):
         block = private.key_size // 8
-        return _unwrap("aes-kwp", _unwrap("rsa-oaep-sha256", private, wrapped[:block]), wrapped[block:])
-    return bytes(private.decrypt(wrapped, oaep_with("sha256")))
+        return _unwrap("aes-kwp", private.decrypt(wrapped[:block], _oaep(scheme)), wrapped[block:])
+    return bytes(private.decrypt(wrapped, _oaep(scheme)))

@@ -112,8 +112,9 @@ async fn empty_nodes_wait_for_a_restore_from_their_bucket_and_then_join() {
     let workstation = Workstation::new(&fixture, &restore("operator.pem").await);
     assert_eq!(workstation.run("strongroom decrypt sealed").await, "kept\n");
     for node in 0..3 {
-        let health = fixture.strongroom(node, &["health", "--serving"]).await;
-        assert!(health.status.success(), "{}", output_text(&health));
+        // `restore` waits until the nodes are members, but one may still be applying the log.
+        let serves = async || fixture.strongroom(node, &["health", "--serving"]).await;
+        eventually("the node serves", async || serves().await.status.success()).await;
     }
     let again = restore("operator.pem").await;
     assert!(output_text(&again).contains("which has a cluster"), "{}", output_text(&again));
