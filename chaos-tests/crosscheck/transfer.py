@@ -49,7 +49,9 @@ def wrapping(trial: Trial, key: Key) -> None:
         for material in [b"x", MESSAGE[:32] if scheme.startswith("rsa-oaep") else MESSAGE[:-3]]:
             ours = trial.client.wrap(key.name, material, scheme=scheme).wrapped
             trial.same(f"{scheme} of {key.name}", _unwrap(scheme, private, ours), material)
-            opened = trial.client.unwrap(key.name, _wrap(scheme, public, material)).key_material
+            # Without a scheme, the cluster does not try SHA-1.
+            named = scheme if scheme.endswith("sha1") else None
+            opened = trial.client.unwrap(key.name, _wrap(scheme, public, material), scheme=named).key_material
             trial.same(f"{key.name} unwraps {scheme}", opened, material)
         trial.schemes.add(scheme)
 

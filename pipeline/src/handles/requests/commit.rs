@@ -8,7 +8,7 @@ use model::{
     IssueRenewableToken, IssueToken, ReadSet, Receipt, ReceiptOf, RedeemLink, Reject, RenewToken,
     RequestApproval, RevokeGrant, RevokeToken, SetTokenLifetime, TypedChange,
 };
-use model_types::{Action, Revision};
+use model_types::{Action, Revision, Scope};
 use tracing::info;
 
 use super::guards::GuardVerdict;
@@ -131,6 +131,12 @@ impl CallerRequests {
         };
         request.progress.approval.audit_details.clear();
         let verdict = Box::pin(self.check_guards(request, &mut authorization, &command)).await?;
+        if RECORDED_BY_KEY_NAME.contains(&request.action)
+            && let Scope::Key(namespace, name) = &authorization.scope
+            && let Some(key) = self.local.read(|view| model::view::key(view, namespace, name))?
+        {
+            request.progress.approval.audit_details.push(("key_id".into(), key.id.to_string()));
+        }
         let Authorization { caller, read_set, term, .. } = authorization;
         let mut submitted = match verdict {
             GuardVerdict::Known { outcome, index } => outcome.map(|it| to_response(it, index)),
@@ -182,9 +188,8 @@ impl CallerRequests {
         let tags =
             texts.map(|(name, text)| (name, self.shared.tags.tag(text.as_bytes()).to_string()));
         let signers = self.system.signer_details(&request.progress.signers)?;
-        let key_id = read_set.as_deref().and_then(|it| key_id_detail(request.action, it));
-        let details = tags.chain(caller.audit_details()).chain(signers).chain(key_id);
-        let mut attribution = request.attribution(details.collect());
+        let mut attribution =
+            request.attribution(tags.chain(caller.audit_details()).chain(signers).collect());
         number_repeated_names(&mut attribution.details);
         command.attribution = Some(Box::new(Attribution { basis: read_set, ..attribution }));
         let _admitted = self.system.admit_material(&command.change, request.deadline).await?;
@@ -261,26 +266,16 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
     }
 }
 
-/// The record of a grant or a key's policy has only the key's name, which other keys can have at other
-/// times. This detail says which key it was.
-fn key_id_detail(action: Action, read_set: &ReadSet) -> Option<(String, String)> {
-    let by_name = [
-        Action::CreateGrant,
-        Action::RevokeGrant,
-        Action::RetireGrant,
-        Action::PutPolicy,
-        Action::DeletePolicy,
-        Action::PutPolicyDocument,
-    ];
-    if !by_name.contains(&action) {
-        return None;
-    }
-    let ids = read_set.anchors.iter().filter_map(|entry| {
-        if let model::ReadSetEntry::Key { id, .. } = entry { Some(id) } else { None }
-    });
-    let ids = Vec::from_iter(BTreeSet::from_iter(ids));
-    if let [id] = ids[..] { Some(("key_id".into(), id.to_string())) } else { None }
-}
+/// The audit records of these actions have only a key's name, which other keys can have at other
+/// times. They get the detail `key_id`.
+const RECORDED_BY_KEY_NAME: [Action; 6] = [
+    Action::CreateGrant,
+    Action::RevokeGrant,
+    Action::RetireGrant,
+    Action::PutPolicy,
+    Action::DeletePolicy,
+    Action::PutPolicyDocument,
+];
 
 /// A record's JSON form has one value for each name, which is the last. This renames the others to
 /// `NAME_2`, `NAME_3` and so on, so that they show too.
