@@ -70,7 +70,7 @@ struct SessionState {
     renew_at: Option<Instant>,
     /// A digest of the request that made the session.
     login: Option<Digest>,
-    /// How often a login had another secret than the one before.
+    /// Counts the logins whose JWT or secret differed from that of the previous login.
     login_version: u64,
 }
 

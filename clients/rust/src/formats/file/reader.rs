@@ -16,7 +16,7 @@ use crate::formats::{DataKey, FormatError, TAG_BYTES};
 pub struct FileReader<R> {
     source: R,
     key: LessSafeKey,
-    /// One chunk, and the first byte of the next, which shows that the chunk is not the last.
+    /// Holds one encrypted chunk and one more byte. If that byte arrives, another chunk follows.
     buffer: Zeroizing<Vec<u8>>,
     state: State,
     /// The offset in the plaintext of the next read.
