@@ -154,6 +154,14 @@ def test_drain_waits_for_the_right_pin(site: Site) -> None:
     Path(node.pin_file).write_text(pin)
     site.succeed("drain", *node.config, "--timeout", "60s")
 
+    # The next pod or unit may have this folder, so the drain succeeds, but not "safely".
+    config = node.config[1].read_text()
+    node.config[1].write_text('log.file = "/missing/folder/log"\n' + config)
+    drained = site.run("drain", *node.config, "--timeout", "60s")
+    assert drained.returncode == 0
+    assert "may not start again: `log.file`" in drained.stderr
+    node.config[1].write_text(config)
+
     other = Node(site, "n2", None)
     Path(other.pin_file).write_text(pin)
     other.start()

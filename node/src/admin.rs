@@ -197,7 +197,7 @@ pub(crate) struct DrainOptions {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct DrainResponse {
     pub(crate) may_go: bool,
-    /// What the node is waiting for, and how to resolve it.
+    /// What the node is waiting for, and how to resolve it. If the node may go, why it may not start again.
     pub(crate) why: Option<String>,
 }
 

@@ -161,11 +161,6 @@ impl AdminClient {
         self.call(Method::POST, "/v1/accepted-login", &digest).await
     }
 
-    /// Returns why the node may not start again, if there is a reason.
-    pub(crate) async fn restart_doubt(&self) -> Result<Option<String>, AdminClientError> {
-        self.call(Method::POST, "/v1/restart-check", &()).await
-    }
-
     /// Makes the server retry the HSM login, and returns once the PIN is accepted.
     pub(crate) async fn retry_pin(&self) -> Result<(), AdminClientError> {
         self.call(Method::POST, "/v1/retry-pin", &()).await

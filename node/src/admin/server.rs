@@ -116,7 +116,6 @@ async fn serve(path: &Path, admin: AdminState) -> std::io::Result<()> {
         .route("/v1/claim", post(claim))
         .route("/v1/leave", post(drain))
         .route("/v1/retry-pin", post(retry_pin))
-        .route("/v1/restart-check", post(restart_doubt))
         .route("/v1/accepted-login", post(accept_login))
         .route("/v1/reseal", post(reseal))
         .route("/v1/end-doubt", post(unfence))
@@ -182,21 +181,20 @@ async fn drain(
     {
         return Json(DrainResponse { may_go: false, why: Some(why) }).into_response();
     }
-    if let Some(files) = admin.files.as_ref().filter(|_| is_member && !force)
-        && let Err(problem) = files.check().await
-        && problem.is_certain()
-    {
+    let problem = match admin.files.as_ref().filter(|_| is_member) {
+        Some(files) => files.check().await.err(),
+        None => None,
+    };
+    if let Some(problem) = problem.as_ref().filter(|problem| problem.is_certain() && !force) {
         let why =
             format!("the node could not start again: {problem}. Repair that, or pass --force");
         return Json(DrainResponse { may_go: false, why: Some(why) }).into_response();
     }
-    dispatch(&admin, AdminRequest::Drain).await
-}
-
-/// Returns why the node may not start again, if there is a reason.
-async fn restart_doubt(State(admin): State<AdminState>) -> Json<Option<String>> {
-    let Some(files) = &admin.files else { return Json(None) };
-    Json(files.check().await.err().map(|problem| problem.to_string()))
+    let response = send(&admin, AdminRequest::Drain).await.map(|response| DrainResponse {
+        why: response.why.or_else(|| problem.map(|problem| problem.to_string())),
+        ..response
+    });
+    respond(response)
 }
 
 async fn accept_login(State(admin): State<AdminState>, Json(digest): Json<[u8; 32]>) -> Json<()> {
@@ -247,14 +245,23 @@ async fn dispatch<T: serde::Serialize>(
     admin: &AdminState,
     make_request: impl FnOnce(oneshot::Sender<Result<T, AdminError>>) -> AdminRequest,
 ) -> Response {
+    respond(send(admin, make_request).await)
+}
+
+async fn send<T>(
+    admin: &AdminState,
+    make_request: impl FnOnce(oneshot::Sender<Result<T, AdminError>>) -> AdminRequest,
+) -> Result<T, AdminError> {
     let (reply, receiver) = oneshot::channel();
-    let sent = admin.requests.send(make_request(reply)).await;
-    let outcome = match sent {
+    match admin.requests.send(make_request(reply)).await {
         Ok(()) => receiver.await.unwrap_or_else(|_| {
             Err(AdminError::new("the server dropped the request without completing it"))
         }),
         Err(_) => Err(AdminError::new(ALREADY_MEMBER)),
-    };
+    }
+}
+
+fn respond(outcome: Result<impl serde::Serialize, AdminError>) -> Response {
     match outcome {
         Ok(value) => Json(value).into_response(),
         Err(error) => (StatusCode::CONFLICT, error.to_string()).into_response(),

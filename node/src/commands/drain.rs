@@ -38,7 +38,8 @@ pub(crate) struct Drain {
 /// The outcome of waiting for a drain.
 #[derive(Debug, PartialEq)]
 enum DrainOutcome {
-    Granted,
+    /// The node can stop. The text says why it may not start again, if there is a reason.
+    Granted(Option<String>),
     /// The server does not respond, or rejects the request.
     NoServer(String),
     TimedOut,
@@ -60,18 +61,16 @@ pub(crate) async fn run(Drain { config, timeout, force }: Drain) -> ExitCode {
     })
     .await
     {
-        DrainOutcome::Granted if force && config.hsm.token.seal_kind().is_some() => {
+        DrainOutcome::Granted(_) if force && config.hsm.token.seal_kind().is_some() => {
             let risk = "its seal was not checked, so it may not start again";
             print_stderr(format_args!("{} can be stopped, but {risk}", config.name));
         }
-        DrainOutcome::Granted => {
-            let doubt = tokio::time::timeout(RESPONSE_TIMEOUT, admin.restart_doubt()).await;
-            // A server of 0.5.0 does not check its files.
-            let verdict = match doubt.ok().and_then(Result::ok).flatten() {
-                Some(doubt) => format!(", but may not start again: {doubt}"),
-                None => " safely".to_owned(),
-            };
-            print_stderr(format_args!("{} can be stopped{verdict}", config.name));
+        DrainOutcome::Granted(Some(problem)) => {
+            let name = config.name;
+            print_stderr(format_args!("{name} can be stopped, but may not start again: {problem}"));
+        }
+        DrainOutcome::Granted(None) => {
+            print_stderr(format_args!("{} can be stopped safely", config.name));
         }
         DrainOutcome::NoServer(reason) => {
             print_stderr(format_args!("{} can be stopped: {reason}", config.name));
@@ -95,7 +94,7 @@ async fn wait(
     loop {
         let next_poll = Instant::now() + POLL_INTERVAL;
         let reason = match timeout(RESPONSE_TIMEOUT, admin.request_drain(options)).await {
-            Ok(Ok(DrainResponse { may_go: true, .. })) => return DrainOutcome::Granted,
+            Ok(Ok(DrainResponse { may_go: true, why })) => return DrainOutcome::Granted(why),
             Ok(Ok(DrainResponse { why: reason, .. })) => reason.unwrap_or_default(),
             Ok(Err(error)) => return DrainOutcome::NoServer(error.to_string()),
             Err(_) => {
@@ -154,7 +153,7 @@ mod tests {
             wait(&admin, DrainOptions::default(), started_at + Duration::from_mins(1), |reason| {
                 reported.push(reason.to_owned());
             });
-        assert_eq!(outcome.await, DrainOutcome::Granted);
+        assert_eq!(outcome.await, DrainOutcome::Granted(None));
         assert_eq!(reported, ["n2"]);
         assert!(started_at.elapsed() >= 2 * POLL_INTERVAL, "the command must pause between polls");
     }

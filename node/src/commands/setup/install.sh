@@ -84,7 +84,7 @@ if $updates; then
     output=$(mktemp)
     trap 'rm -f "$output"' EXIT
     runuser -u strongroom -- strongroom drain --config $etc/node.toml 2>&1 | tee "$output" >&2
-    grep -q 'can be stopped' "$output" && ! grep -q 'may not start again' "$output" ||
+    grep -q 'can be stopped' "$output" && ! grep -qE 'may not start again|did not respond within' "$output" ||
         fail "the node was not restarted: correct its files, and run this script again"
     systemctl restart strongroom
 else
