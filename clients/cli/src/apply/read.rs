@@ -45,10 +45,19 @@ pub(super) async fn everything(client: &Client) -> Result<(ClusterState, Vec<Den
         }
     }
     let mut denials = permitted(client, &mut state, collections).await?;
-    let existing = state.objects.iter().filter(|(_, stored)| stored.text("state") != "destroyed");
-    let attached = existing.filter_map(|(id, _)| id.attached()).collect();
-    denials.append(&mut permitted(client, &mut state, attached).await?);
+    denials.append(&mut attached(client, &mut state, &BTreeSet::new()).await?);
     Ok((state, denials))
+}
+
+/// Adds the policies of the keys and the profiles of the CAs in `state`, except for the `skipped` collections.
+pub(super) async fn attached(
+    client: &Client,
+    state: &mut ClusterState,
+    skipped: &BTreeSet<Collection>,
+) -> Result<Vec<Denial>, CliError> {
+    let existing = state.objects.iter().filter(|(_, stored)| stored.text("state") != "destroyed");
+    let collections: BTreeSet<_> = existing.filter_map(|(id, _)| id.attached()).collect();
+    permitted(client, state, &collections - skipped).await
 }
 
 /// Reads the collections of the objects that the files mention, and with `prune` those that they claim.

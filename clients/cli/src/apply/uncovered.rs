@@ -41,10 +41,7 @@ pub(super) async fn add_attached(
     });
     let mut others = ClusterState::default();
     let mut denials = read::permitted(client, &mut others, parents.collect()).await?;
-    let existing = others.objects.iter().filter(|(_, stored)| stored.text("state") != "destroyed");
-    let mut attached: BTreeSet<_> = existing.filter_map(|(id, _)| id.attached()).collect();
-    attached.retain(|collection| !compared.contains(collection));
-    denials.append(&mut read::permitted(client, &mut others, attached).await?);
+    denials.append(&mut read::attached(client, &mut others, &compared).await?);
     for (hidden, _) in denials {
         if hidden.kind == Kind::Key && unread_policies(hidden.home()).is_some() {
             plan.drift.push(format!(
@@ -57,13 +54,8 @@ pub(super) async fn add_attached(
     }
     for (id, stored) in &others.objects {
         let Some(parent) = id.collection.parent_id() else { continue };
-        let kept =
-            format!("{id} is not in the files, but is kept: the files lack its {}", parent.kind());
-        if (id.kind().resource().gives_access)(stored) && !configuration.accepts(id, stored) {
-            plan.drift.push(kept + &stored.acceptance_hint(id));
-        } else {
-            plan.notes.push(kept);
-        }
+        let reason = format!("the files lack its {}", parent.kind());
+        plan.report_kept(configuration, id, stored, &reason);
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Change, Plan, PlanInput, Step, StepAction};
+use crate::apply::configuration::Configuration;
 use crate::apply::fields::{self, Fields};
 use crate::apply::id::ObjectId;
 use crate::apply::kinds::Kind;
@@ -39,21 +40,37 @@ pub(super) fn add_steps<'a>(
         if declared.contains(id) {
             continue;
         }
-        let resource = id.kind().resource();
-        let reason = (resource.reason_to_keep)(Undeclared { input, mentioned, id, stored });
-        let kept = |reason| format!("{id} is not in the files, but is kept: {reason}");
+        let reason = if input.configuration.accepts(id, stored) {
+            Some("the files accept it")
+        } else {
+            (id.kind().resource().reason_to_keep)(Undeclared { input, mentioned, id, stored })
+        };
         match reason {
-            _ if input.configuration.accepts(id, stored) => {
-                plan.notes.push(kept("the files accept it"));
-            }
-            Some(reason) if reason != REFERRED_TO && (resource.gives_access)(stored) => {
-                plan.drift.push(kept(reason) + &stored.acceptance_hint(id));
-            }
-            Some(reason) => plan.notes.push(kept(reason)),
+            Some(reason) => plan.report_kept(input.configuration, id, stored, reason),
             None => {
                 let changes = stored.fields.iter().map(|(path, old)| Change::removal(path, old));
                 plan.steps.push(Step::new(id.clone(), StepAction::Delete, changes.collect(), None));
             }
+        }
+    }
+}
+
+impl Plan<'_> {
+    /// Reports an undeclared object that pruning keeps. It is drift if it gives access that the files neither give
+    /// nor accept.
+    pub(in crate::apply) fn report_kept(
+        &mut self,
+        configuration: &Configuration,
+        id: &ObjectId,
+        stored: &StoredObject,
+        reason: &str,
+    ) {
+        let kept = format!("{id} is not in the files, but is kept: {reason}");
+        let is_intended = reason == REFERRED_TO || configuration.accepts(id, stored);
+        if !is_intended && (id.kind().resource().gives_access)(stored) {
+            self.drift.push(kept + &stored.acceptance_hint(id));
+        } else {
+            self.notes.push(kept);
         }
     }
 }
