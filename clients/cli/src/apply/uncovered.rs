@@ -1,4 +1,4 @@
-//! Describes the access that pruning does not cover, so that a passed check is not taken for more than it compared.
+//! Reports the access that pruning does not compare with the files, so that a check does not overlook it silently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,46 +20,67 @@ use crate::CliError;
 /// their kind. Pruning keeps them, but they give access like any other.
 pub(super) async fn add_attached(
     client: &Client,
-    PlanInput { configuration, state, .. }: PlanInput<'_>,
+    input: PlanInput<'_>,
     plan: &mut Plan<'_>,
 ) -> Result<(), CliError> {
-    let mut policies_read = BTreeMap::<_, u64>::new();
-    let compared = configuration.claimed_collections();
-    for id in state.objects.keys().filter(|id| id.kind() == Kind::Policy) {
-        *policies_read.entry(id.affected_namespace()).or_default() +=
-            u64::from(compared.contains(&id.collection));
-    }
-    // A namespace counts the policies of its keys too, which usually spares reading those of every key.
-    let unread_policies = |name: &str| {
-        let stored = state.namespace(name)?.response["counts"]["policies"].as_u64()?;
-        Some(stored.saturating_sub(policies_read.get(&Some(name)).copied().unwrap_or_default()))
-    };
-    let parents = configuration.claims.iter().filter_map(|claim| {
-        let name = claim.namespace.as_deref()?;
-        let parents = Collection::new(claim.kind.resource().parent?, Some(name));
-        (claim.kind != Kind::Policy || unread_policies(name) != Some(0)).then_some(parents)
-    });
+    let compared = input.configuration.claimed_collections();
     let mut others = ClusterState::default();
-    let mut denials = read::permitted(client, &mut others, parents.collect()).await?;
-    denials.append(&mut read::attached(client, &mut others, &compared).await?);
-    for (hidden, _) in denials {
-        if hidden.kind == Kind::Key && unread_policies(hidden.home()).is_some() {
-            plan.drift.push(format!(
-                "keys that the files lack have policies in {}, which you may not compare: use the role `auditor`",
-                hidden.home()
-            ));
-        } else {
-            plan.notes.push(unreadable(&hidden.path()));
+    read::permitted(client, &mut others, parents_to_read(input, &compared)).await?;
+    read::attached(client, &mut others, &compared).await?;
+    report_attached(input, &others, plan);
+    Ok(())
+}
+
+/// The lists of keys and CAs that can have policies or profiles outside the `compared` collections.
+pub(super) fn parents_to_read(
+    input: PlanInput<'_>,
+    compared: &BTreeSet<Collection>,
+) -> BTreeSet<Collection> {
+    let mut policies_compared = BTreeMap::<&str, u64>::new();
+    for policies in compared.iter().filter(|collection| collection.kind == Kind::Policy) {
+        if let Some(name) = policies.namespace.as_deref() {
+            *policies_compared.entry(name).or_default() +=
+                input.state.in_collection(policies).count() as u64;
         }
+    }
+    let parents = input.configuration.claims.iter().filter_map(|claim| {
+        let name = claim.namespace.as_deref()?;
+        let parent = claim.kind.resource().parent?;
+        let has_no_others = match input.state.namespace(name) {
+            // The plan creates this namespace.
+            None => input.declares(&ObjectId::namespace(name)),
+            // The namespace's count includes the policies of its keys, so the keys rarely have to be read.
+            Some(namespace) => {
+                let known = policies_compared.get(name).copied().unwrap_or_default();
+                let total = namespace.response["counts"]["policies"].as_u64();
+                claim.kind == Kind::Policy && total.is_some_and(|total| total <= known)
+            }
+        };
+        (!has_no_others).then(|| Collection::new(parent, Some(name)))
+    });
+    parents.collect()
+}
+
+/// Reports the policies and profiles in `others`. A list that the caller may not read could hide drift, so it fails
+/// the check too.
+pub(super) fn report_attached(input: PlanInput<'_>, others: &ClusterState, plan: &mut Plan<'_>) {
+    for hidden in &others.hidden {
+        let name = hidden.home();
+        let problem = if hidden.kind == Kind::Key && input.state.namespace(name).is_some() {
+            format!("keys that the files lack have policies in {name}, which you may not compare")
+        } else {
+            unreadable(&hidden.path())
+        };
+        plan.drift.push(format!("{problem}: use the role `auditor`"));
     }
     for (id, stored) in &others.objects {
         let Some(parent) = id.collection.parent_id() else { continue };
         let reason = format!("the files lack its {}", parent.kind());
-        plan.report_kept(configuration, id, stored, &reason);
+        plan.report_kept(input.configuration, id, stored, &reason);
     }
-    Ok(())
 }
 
+/// Describes the access that is never drift: kinds and scopes that pruning does not cover, and grants.
 pub(super) async fn notes(
     client: &Client,
     configuration: &Configuration,

@@ -1,8 +1,11 @@
 //! What `--check --prune` counts as drift although pruning keeps it, and which steps need approval.
 
+use std::collections::BTreeSet;
+
 use super::*;
 use crate::apply::approvals::mark_steps;
 use crate::apply::export::export;
+use crate::apply::uncovered::{parents_to_read, report_attached};
 
 const TOKEN: &str = "70ce70ce70ce70ce70ce70ce70ce70ce";
 const CLAIMS: &str = "policy = []\nbinding = []\nissuer = []\nprofile = []\n\
@@ -69,6 +72,32 @@ fn access_that_pruning_keeps_is_drift_until_it_is_exported() {
                 texts.iter().map(|text| text.replace("revision = 7", "revision = 6")).collect();
             assert_eq!(outcome_of_files(&state, &outdated).1, 1);
         }
+    }
+}
+
+#[test]
+fn a_list_that_could_hide_policies_or_profiles_is_drift_if_it_is_denied() {
+    let text = "policy = []\nprofile = []\nnamespace = [{name = 'default'}, {name = 'new'}]";
+    let configuration = parse("a.toml", text).unwrap();
+    let caller = caller();
+    let keys = in_default(Kind::Key);
+    let cas = in_default(Kind::Ca);
+    let mut state = cluster(&json!({}), &[(Kind::Policy, json!({"id": "p", "text": ""}))]);
+    for (policies, expected) in [(1, vec![cas.clone()]), (2, vec![keys.clone(), cas.clone()])] {
+        let namespace = json!({"name": "default", "counts": {"policies": policies}});
+        state.insert(&in_default(Kind::Namespace), namespace);
+        let input = input(&configuration, &state, &caller, true);
+        let parents = parents_to_read(input, &configuration.claimed_collections());
+        assert_eq!(Vec::from_iter(parents), expected);
+    }
+
+    let policies = keys.clone().object("orders").attached().unwrap();
+    let profiles = cas.clone().object("web").attached().unwrap();
+    for hidden in [keys, cas, policies, profiles] {
+        let others = ClusterState { hidden: BTreeSet::from([hidden]), ..ClusterState::default() };
+        let mut plan = plan::Plan::default();
+        report_attached(input(&configuration, &state, &caller, true), &others, &mut plan);
+        assert_eq!((plan.drift.len(), plan.notes.len()), (1, 0), "{:?}", others.hidden);
     }
 }
 
