@@ -132,7 +132,7 @@ impl Apply {
             return Ok(());
         }
         if plan.steps.is_empty() {
-            return execute::check_machines(&client, &configuration).await;
+            return execute::check_machines(&configuration, &state);
         }
         confirm("Make these changes?", self.yes)?;
         let mut result = execute::run(&client, &state, &plan.steps).await;
@@ -152,7 +152,8 @@ impl Apply {
         }
         result?;
         notice(format!("made {}", count(plan.steps.len() as u64, "change")));
-        execute::check_machines(&client, &configuration).await
+        let machines = read::machines(&client, &configuration).await?;
+        execute::check_machines(&configuration, &machines)
     }
 }
 

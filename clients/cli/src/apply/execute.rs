@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::configuration::Configuration;
 use super::fields::{self, Fields};
+use super::id::ObjectId;
 use super::kinds::Kind;
 use super::plan::{self, Step, StepAction};
-use super::read;
 use super::references::Directory;
 use super::render::step_title;
 use super::state::{ClusterState, StoredObject};
@@ -50,17 +50,16 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Fails if a declared machine escapes a `forbid` for the revoked machine that it replaces.
-pub(super) async fn check_machines(
-    client: &Client,
+/// Fails if a declared machine replaces a revoked one whose id a `forbid` still names. The cluster reports that as the
+/// machine's warning.
+pub(super) fn check_machines(
     configuration: &Configuration,
+    state: &ClusterState,
 ) -> Result<(), CliError> {
-    let declared = &configuration.declarations;
-    let machines = declared.keys().filter(|id| id.kind() == Kind::Machine);
-    let mut state = ClusterState::default();
-    read::all(client, &mut state, machines.map(|id| id.collection.clone()).collect()).await?;
+    let is_declared_machine =
+        |id: &ObjectId| id.kind() == Kind::Machine && configuration.declarations.contains_key(id);
     let mut problems = Vec::new();
-    for (id, stored) in state.objects.iter().filter(|(id, _)| declared.contains_key(id)) {
+    for (id, stored) in state.objects.iter().filter(|(id, _)| is_declared_machine(id)) {
         problems.extend(
             stored.warnings().map(|warning| format!("{id} cannot get a credential yet: {warning}")),
         );

@@ -146,6 +146,18 @@ pub(super) async fn for_plan(
     Ok(state)
 }
 
+/// Reads the machines of the namespaces in which the files declare one.
+pub(super) async fn machines(
+    client: &Client,
+    configuration: &Configuration,
+) -> Result<ClusterState, CliError> {
+    let declared = configuration.declarations.keys().filter(|id| id.kind() == Kind::Machine);
+    let collections = declared.map(|id| id.collection.clone()).collect();
+    let mut state = ClusterState::default();
+    all(client, &mut state, collections).await?;
+    Ok(state)
+}
+
 /// Looks up the machines that stored bindings and policies have only by id. Notes those that are revoked, and returns
 /// the namespaces of the others.
 async fn look_up_machines(
@@ -169,18 +181,21 @@ async fn look_up_machines(
     Ok(namespaces)
 }
 
-/// Notes the destroyed keys whose ids a stored policy has where its declaration names another key.
+/// Finds the ids of destroyed keys in the stored versions of the declared policies. A plan may replace such an id in a
+/// `forbid` with that of the key that now has the name.
 async fn look_up_replaced_keys(
     client: &Client,
     configuration: &Configuration,
     state: &mut ClusterState,
 ) -> Result<(), CliError> {
-    // A list of keys has those whose names were released, under names that no file can mean.
+    // A destroyed key whose name was released is listed as `deleted-ID`.
     for (id, key) in state.objects.iter().filter(|(id, _)| id.kind() == Kind::Key) {
         if id.name.strip_prefix("deleted-") == Some(key.text("id")) {
             state.directory.insert_revoked(key.text("id"));
         }
     }
+    // A stored id does not say in which namespace its key is, so try those of the keys that the declaration names.
+    let mut candidates = BTreeSet::new();
     for (id, declared) in
         configuration.declarations.iter().filter(|(id, _)| id.kind() == Kind::Policy)
     {
@@ -189,22 +204,18 @@ async fn look_up_replaced_keys(
         let homes: BTreeSet<_> =
             named.map(|key| key.collection).filter(|keys| keys.kind == Kind::Key).collect();
         for key_id in references::unnamed(Kind::Policy, &stored.fields) {
-            for keys in homes.iter().filter(|_| KeyId::parse(&key_id).is_some()) {
-                match client
-                    .call::<Value>(Request::get(format!("{}/id:{key_id}", keys.path())))
-                    .await
-                {
-                    Ok(key) if key.value["state"] == "destroyed" => {
-                        state.directory.insert_revoked(&key_id);
-                    }
-                    Err(error)
-                        if !matches!(error.code(), Some(Code::NotFound | Code::Forbidden)) =>
-                    {
-                        return Err(error.into());
-                    }
-                    _ => {}
-                }
+            if KeyId::parse(&key_id).is_some() {
+                candidates.extend(homes.iter().map(|keys| (keys.path(), key_id.clone())));
             }
+        }
+    }
+    for (keys, key_id) in candidates {
+        match client.call::<Value>(Request::get(format!("{keys}/id:{key_id}"))).await {
+            Ok(key) if key.value["state"] == "destroyed" => state.directory.insert_revoked(&key_id),
+            Err(error) if !matches!(error.code(), Some(Code::NotFound | Code::Forbidden)) => {
+                return Err(error.into());
+            }
+            _ => {}
         }
     }
     Ok(())
@@ -280,7 +291,7 @@ fn policies_on_changed_labels(
     policies
 }
 
-pub(super) async fn all(
+async fn all(
     client: &Client,
     state: &mut ClusterState,
     collections: BTreeSet<Collection>,
