@@ -26,14 +26,15 @@ pub(super) struct Configuration {
     pub(super) declarations: BTreeMap<ObjectId, Declaration>,
     /// The kinds in each namespace, or in the cluster, from which `--prune` removes undeclared objects.
     pub(super) claims: BTreeSet<Collection>,
-    /// See [`ca::depths`].
+    /// The number of declared ancestors of each declared CA, so that a plan can create parents first. A CA has no
+    /// entry if its chain of parents runs into a cycle.
     pub(super) ca_depths: BTreeMap<ObjectId, usize>,
     accepted: BTreeSet<Accepted>,
     /// The files that were not read or that declare nothing, each with the reason.
     pub(super) skipped: Vec<String>,
 }
 
-/// An object of one cluster, as it was when someone reviewed it.
+/// An `[[accepted]]` entry. It matches an object only while the object has the revision that was reviewed.
 #[derive(Deserialize, Eq, Ord, PartialEq, PartialOrd)]
 #[serde(deny_unknown_fields)]
 struct Accepted {
@@ -85,19 +86,16 @@ impl Configuration {
                 .map(|(_, file)| (file.clone(), EMPTY)),
         );
         others.sort();
-        let skipped = others
+        let skipped: Vec<_> = others
             .iter()
             .map(|(file, reason)| format!("{} was skipped: {reason}", file.display()))
             .collect();
         let merged = Self::merge(parsed.into_iter().map(|(content, _)| content))?;
         if merged.claims.is_empty() {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
-            let mut errors = vec![format!(
-                "{} has no *.toml or *.json file that declares an object",
-                paths.join(", ")
-            )];
-            errors.extend::<Vec<_>>(skipped);
-            return Err(errors);
+            let paths = paths.join(", ");
+            let error = format!("{paths} has no *.toml or *.json file that declares an object");
+            return Err([error].into_iter().chain(skipped).collect());
         }
         Ok(Self { skipped, ..merged })
     }
@@ -168,6 +166,7 @@ impl Configuration {
 }
 
 impl ParsedFile {
+    /// Whether the file has no effect. Only `issuer = []` needs no other entry to give it a scope.
     fn is_empty(&self) -> bool {
         self.declarations.is_empty()
             && self.accepted.is_empty()

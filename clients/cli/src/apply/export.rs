@@ -28,7 +28,7 @@ pub(super) struct Export {
     pub(super) omissions: Vec<String>,
 }
 
-/// One object on its way into a file.
+/// An object that is being exported.
 pub(super) struct ExportedEntry<'a> {
     pub(super) state: &'a ClusterState,
     pub(super) now: Time,
@@ -76,7 +76,8 @@ pub(super) fn export(state: &ClusterState, now: Time) -> Export {
             export.append(format!("{ACCEPTED}.toml"), &text);
         }
     }
-    // Without an empty list, a later check would not compare that kind in that scope.
+    // Write an empty list for each kind that a scope lacks, or a later check would not compare that kind there. A list
+    // that the caller may not read is not known to be empty.
     written.extend(state.hidden.iter().map(|hidden| (hidden.kind, hidden.namespace.as_deref())));
     let namespaces = Collection::new(Kind::Namespace, None);
     let namespaces = state.in_collection(&namespaces);
@@ -122,7 +123,7 @@ impl ExportedEntry<'_> {
             .extend(stored.filter(|(path, _)| [path, fields::top_level(path)].contains(&field)));
     }
 
-    /// Says so if the entry has the id of a token, machine or key.
+    /// Reports it if the entry has the id of a token, machine or key, which no other cluster knows.
     pub(super) fn note_ids(&mut self) {
         let text = fields::nest(&self.fields).to_string();
         if self.has_unnamed() || text.contains("Token::") || text.contains("\"token:") {

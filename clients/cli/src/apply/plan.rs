@@ -68,7 +68,7 @@ pub(super) struct Difference<'a, 'b> {
     /// `None` for a new object.
     pub(super) stored: Option<&'a StoredObject>,
     pub(super) changes: Vec<Change>,
-    /// Each continues a sentence that starts with the object.
+    /// The notes for the plan, which prints each after the object's name.
     pub(super) notes: Vec<String>,
 }
 
@@ -224,7 +224,7 @@ fn plan_object<'a>(
     let Difference { changes, notes, .. } = difference;
     plan.notes.extend(notes.iter().map(|note| format!("{id} {note}")));
     if let Some(stored) = stored {
-        // A machine's only warning is that it escapes a `forbid`.
+        // A machine's only warning is that a `forbid` still names the revoked machine that it replaces.
         let warnings = if kind == Kind::Machine { &mut plan.drift } else { &mut plan.notes };
         warnings.extend(stored.warnings().map(|warning| format!("{id}: {warning}")));
         if input.prune && !input.configuration.accepts(&id, stored) {

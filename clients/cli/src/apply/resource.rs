@@ -31,7 +31,8 @@ pub(super) struct Resource {
     pub(super) parent: Option<Kind>,
     /// Whether the API creates and replaces the whole object with `PUT`.
     pub(super) is_replaced: bool,
-    /// The permissions to create, update and delete an object, as far as `apply` does that.
+    /// The permissions to create, update and delete an object, in that order, for predicting approvals. The list ends
+    /// early if `apply` never takes the remaining actions, or if they never need approval.
     pub(super) rights: &'static [Right],
     /// The namespace's quota that counts these objects.
     pub(super) quota: Option<&'static str>,
@@ -68,7 +69,7 @@ pub(super) struct Field(pub(super) &'static str, pub(super) Type, pub(super) &'s
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Type {
     Text,
-    /// One of a fixed set of words, such as this one.
+    /// An enumeration. The argument is any valid value, which serves as a placeholder when an entry omits the field.
     Word(&'static str),
     Flag,
     Number,

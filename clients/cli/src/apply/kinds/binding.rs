@@ -39,7 +39,7 @@ fn parse(fields: &Fields, namespace: Option<&str>) -> Result<Fields, FieldError>
 /// Whether a token was created with this role, which makes it part of a credential that files cannot declare.
 fn is_part_of_token(binding: &StoredObject) -> bool {
     let Some(token) = binding.text("subject").strip_prefix("token:") else { return false };
-    // Release 0.5.0 does not send `explicit`, but derives the ids of such bindings from the token's.
+    // Release 0.5.0 does not send `explicit`. The id of such a binding starts with the first 14 bytes of the token's id.
     let is_derived = token.get(..28).is_some_and(|start| binding.text("id").starts_with(start));
     binding.response["explicit"] != true && (is_derived || binding.response["inherited"] == true)
 }

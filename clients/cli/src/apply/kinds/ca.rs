@@ -65,7 +65,8 @@ pub(super) fn check_has_certificate(input: PlanInput<'_>, ca: &ObjectId) -> Resu
     Ok(())
 }
 
-/// How many CAs the files name above each CA. Those in a cycle, or below one, are missing.
+/// Counts the declared ancestors of each declared CA. The walk starts at the CAs without a declared parent, so it
+/// never reaches a CA that is in a cycle or below one.
 pub(in crate::apply) fn depths(
     declarations: &BTreeMap<ObjectId, Declaration>,
 ) -> BTreeMap<ObjectId, usize> {

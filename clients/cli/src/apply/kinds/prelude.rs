@@ -1,4 +1,4 @@
-//! The names with which a kind of object is described.
+//! The imports that the files in `kinds` share.
 
 pub(super) use model_types::Right;
 pub(super) use serde_json::{Value, json};

@@ -13,7 +13,7 @@ use crate::apply::state::StoredObject;
 pub(in crate::apply) const OWN_ACCESS: &str = "it may be your own access";
 pub(in crate::apply) const OTHER_CREDENTIAL: &str =
     "it belongs to a credential that files cannot declare";
-/// The reason for a machine or issuer whose access the files give, so that it is not drift.
+/// A machine or issuer that is kept for this reason is not drift, because the files give it its access.
 pub(in crate::apply) const REFERRED_TO: &str = "the files refer to it";
 
 /// An object that pruning covers, and that the files lack.
