@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{Hash, Hasher};
 use std::time::{Duration, Instant};
 
-use crypto::key::PublicKey;
+use crypto::key::{PublicKey, TokenInput};
 use crypto::x509::Chain;
 use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
 use model_types::limits::TOKEN_OBJECT_MAX;
@@ -145,6 +145,37 @@ impl SigningSession<'_> {
         let key = found.map_or_else(|| self.search_all(name, spki), Ok)?;
         self.token.cache().keys.by_spki.insert(spki.to_vec(), (key.clone(), Instant::now()));
         Ok(key)
+    }
+
+    /// Signs with a private key that has the public key `spki`. A token may hold several copies of
+    /// the key, each limited to some mechanisms, so the others are tried if the first one refuses.
+    pub(super) fn locate_and_sign(
+        &self,
+        name: &ObjectName,
+        spki: &[u8],
+        input: &TokenInput,
+    ) -> Result<Vec<u8>, CallError> {
+        let first = self.locate(name, spki)?;
+        let refusal = match self.sign(&first, input) {
+            Err(refusal @ CallError::Refused(_)) => refusal,
+            result => return result,
+        };
+        let signature = self.find_map(PRIVATE, name, |handle| {
+            // Only attributes are compared, because a refused request must not make other keys sign.
+            if handle == first.handle || self.compare_attributes(handle, spki) != Ok(Some(true)) {
+                return Ok(None);
+            }
+            let Some(copy) = self.examine(handle, spki, |_, _| {})? else { return Ok(None) };
+            match self.sign(&copy, input) {
+                Ok(signature) => {
+                    self.token.cache().keys.by_spki.insert(spki.to_vec(), (copy, Instant::now()));
+                    Ok(Some(signature))
+                }
+                Err(CallError::Refused(_)) => Ok(None),
+                Err(error) => Err(error),
+            }
+        })?;
+        signature.ok_or(refusal)
     }
 
     fn search_all(&self, name: &ObjectName, spki: &[u8]) -> Result<TokenKey, CallError> {

@@ -149,7 +149,7 @@ impl<'a> SigningSession<'a> {
             Call::Find(name) => self.describe(name).map(|found| Reply::Found(found.into())),
             Call::Locate { object, spki } => self.locate(object, spki).map(|_| Reply::Healthy),
             Call::Sign { object, spki, input } => {
-                self.locate(object, spki).and_then(|key| self.sign(&key, input)).map(Reply::Signed)
+                self.locate_and_sign(object, spki, input).map(Reply::Signed)
             }
         };
         // A failed token often looks like one that lacks a key.

@@ -128,6 +128,32 @@ async fn a_new_link_gets_the_public_key_of_its_private_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_scheme_uses_the_copy_of_a_key_that_allows_it() {
+    let token = token_with(&[("rsa:2048", "unlinked")]);
+    let cluster = start_sharing(&token, 1).await;
+    let client = cluster.client();
+    openssl(&cluster, "genrsa -out rsa.pem 2048");
+    let import = |label: &str, id: &str, mechanism: &str| {
+        let mut command = token.pkcs11_tool();
+        command.arg("--write-object").arg(cluster.folder().join("rsa.pem"));
+        command.args(["--type", "privkey", "--usage-sign", "--label", label, "--id", id]);
+        run(command.args(["--allowed-mechanisms", mechanism]));
+    };
+    let sign_with = async |scheme: &str| {
+        post(&client, "pss/sign", json!({"message": HELLO, "scheme": scheme})).await.map(drop)
+    };
+
+    import("pss", "02", "RSA-PKCS-PSS");
+    link(&cluster, "pss");
+    assert_eq!(sign_with("rsa-pkcs1-sha256").await, Err(Code::UnsupportedForKey));
+
+    import("pkcs1", "03", "RSA-PKCS");
+    for scheme in ["rsa-pkcs1-sha256", "rsa-pss-sha256", "rsa-pkcs1-sha256"] {
+        assert_eq!(sign_with(scheme).await, Ok(()), "{scheme}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_limits_apply_to_the_object_that_is_used() {
     let token = token_with(&[(P256, "code"), (P256, "hidden")]);
     let owner = Owner::of(&token);
