@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster_service::{WarningKind, Warnings};
+use hsm::OpenError;
 use thiserror::Error;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -37,12 +38,30 @@ pub(crate) enum SealCheckError {
     OwnEndpoint,
     #[error("the server reads {}, which names another key or service: change that file", .0.display())]
     OtherKey(PathBuf),
-    #[error("the node's PIN does not open the token in `hsm.path`: {0}")]
-    Token(hsm::OpenError),
+    #[error("`hsm.path` has another token than the one that the node uses")]
+    OtherToken,
+    #[error("the node cannot open the token in `hsm.path`: {0}")]
+    Token(OpenError),
     #[error(transparent)]
     Pin(#[from] SealedPinError),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
+}
+
+impl SealCheckError {
+    /// Tells the operator why `drain` waits, and what to repair.
+    fn drain_message(&self) -> String {
+        if matches!(self, Self::OtherToken | Self::Token(_)) {
+            format!(
+                "the node could not start again: {self}. Put its token file back, or pass --force"
+            )
+        } else {
+            format!(
+                "the node could not start again, because its seal fails: {self}. Repair or change \
+                 [hsm.seal], or pass --force"
+            )
+        }
+    }
 }
 
 pub(crate) struct SealMonitor {
@@ -144,12 +163,7 @@ impl SealMonitor {
             return check.failure.clone();
         }
         let check = tokio::spawn(async move {
-            let failure = self.ensure_restartable().await.err().map(|error| {
-                format!(
-                    "the node could not start again, because its seal fails: {error}. Repair or \
-                     change [hsm.seal], or pass --force"
-                )
-            });
+            let failure = self.ensure_restartable().await.err().map(|error| error.drain_message());
             *last = Some(DrainCheck { ended_at: Instant::now(), failure: failure.clone() });
             failure
         });
@@ -192,5 +206,27 @@ async fn own_token<'a>(
     let path = token.path.to_owned();
     let text = pin.text();
     let checked = tokio::task::spawn_blocking(move || super::pin::check(&path, &text)).await?;
-    checked.map(|_| token).map_err(SealCheckError::Token)
+    match checked {
+        Ok(_) => Ok(token),
+        // The message of this error advises correcting a PIN file, which a sealed node does not have.
+        Err(OpenError::WrongPin) => Err(SealCheckError::OtherToken),
+        Err(error) => Err(SealCheckError::Token(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drain_advises_repairing_the_seal_only_if_the_seal_fails() {
+        let missing = OpenError::Unusable { reason: "no such file".into() };
+        for error in [SealCheckError::OtherToken, SealCheckError::Token(missing)] {
+            let message = error.drain_message();
+            assert!(message.contains("Put its token file back"), "{message}");
+            assert!(!message.contains("seal") && !message.contains("PIN"), "{message}");
+        }
+        let message = SealCheckError::Pin(SealedPinError::Mismatch).drain_message();
+        assert!(message.contains("its seal fails"), "{message}");
+    }
 }
