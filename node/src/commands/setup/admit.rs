@@ -3,7 +3,7 @@
 use cli::{CliError, GlobalOptions};
 use client::Client;
 use crypto::sign::{GRANT, OperatorKey};
-use model_types::host::Address;
+use model_types::host::{Address, canonical};
 use model_types::{Lineage, TokenId};
 use trust::GrantStatement;
 use wire::{
@@ -202,14 +202,12 @@ async fn join_token(
     find(text).await?.ok_or_else(|| CliError::local("the cluster does not list the new join token"))
 }
 
-/// Lets the cluster's CA put the names that the target requests in its certificates.
-pub(super) async fn allow_certificate_names(
-    client: &Client,
-    target: &Target<'_>,
-) -> Result<(), CliError> {
+/// Returns the names that the target requests in its certificates, besides its own name and address.
+pub(super) fn certificate_names(target: &Target<'_>) -> Vec<String> {
     let mut wanted = target.settings.list("api.names");
     for key in ["aws.advertise", "kmip.advertise", "vault.advertise"] {
-        let address = target.settings.text(key).and_then(|text| text.parse::<Address>().ok());
+        let address =
+            target.settings.text(key).and_then(|text| Address::parse_url(text, "https").ok());
         wanted.extend(address.map(|address| address.host));
     }
     if let Platform::Release(release) = target.platform
@@ -217,9 +215,17 @@ pub(super) async fn allow_certificate_names(
     {
         wanted.extend(release_files::service_names(release, &target.settings));
     }
+    wanted.iter().filter_map(|name| canonical(name).ok()).collect()
+}
+
+/// Lets the cluster's CA put the target's [`certificate_names`] in its certificates.
+pub(super) async fn allow_certificate_names(
+    client: &Client,
+    target: &Target<'_>,
+) -> Result<(), CliError> {
     let mut names = client.settings().await?.certificate_names;
     let allowed = names.len();
-    for name in wanted.iter().filter_map(|name| model_types::host::canonical(name).ok()) {
+    for name in certificate_names(target) {
         if !names.contains(&name) {
             names.push(name);
         }

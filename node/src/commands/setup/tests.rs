@@ -9,6 +9,7 @@ use clap::Parser;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::admit::certificate_names;
 use super::description::Description;
 use super::folder::{self, shell_word};
 use super::generate::Generate;
@@ -402,6 +403,22 @@ fn a_description_from_a_windows_editor_works() {
         workstation.generate(&[]).unwrap();
         assert_eq!(workstation.json("out/east/values.yaml")["apply"]["files"]["a"], "1\n2");
     }
+}
+
+#[test]
+fn the_names_to_allow_are_those_that_the_server_requests() {
+    let text = format!(
+        "{HOSTS}[config.api]\nnames = ['LB.example.']\n\
+         [config.aws]\nlisten = '[::]:9001'\nadvertise = 'AWS.example.:443'\n\
+         [config.kmip]\nlisten = '[::]:9002'\nadvertise = '[2001:DB8::2]:5696'\n\
+         [config.vault]\nlisten = '[::]:9003'\nadvertise = 'https://vault.example:8200/'"
+    );
+    let description = Description::parse(&text, Path::new("d.toml")).unwrap();
+    let layout = Layout::new(&description).unwrap();
+    let [voter, _, arbiter] = layout.targets.as_slice() else { panic!("{layout:?}") };
+    let expected = ["lb.example", "aws.example", "2001:db8::2", "vault.example"];
+    assert_eq!(certificate_names(voter), expected);
+    assert_eq!(certificate_names(arbiter), [""; 0]);
 }
 
 #[test]
