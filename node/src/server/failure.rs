@@ -18,8 +18,8 @@ use crate::tls::CertificateError;
 
 #[derive(Debug, Error)]
 pub(crate) enum ServerError {
-    #[error("{section}.listen {address} cannot be used: {source}")]
-    Listen { section: &'static str, address: SocketAddr, source: io::Error },
+    #[error("{key} {address} cannot be used: {source}")]
+    Listen { key: &'static str, address: SocketAddr, source: io::Error },
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     #[error(

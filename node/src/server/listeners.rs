@@ -33,17 +33,17 @@ impl ListenerTask {
 /// of a starting node would wait. A refusal tells clients and load balancers of any protocol at once
 /// that nothing was sent, so they can repeat even a write on another node.
 pub(super) struct ReservedPort {
-    section: &'static str,
+    key: &'static str,
     address: SocketAddr,
     /// Bound, but never listening.
     reservation: TcpSocket,
 }
 
 impl ReservedPort {
-    /// Reserves an address. `section` is its configuration section, for error messages.
-    pub(super) fn new(section: &'static str, address: SocketAddr) -> Result<Self, ServerError> {
-        let reservation = bind_socket(address).map_err(listen_error(section, address))?;
-        let port = Self { section, address: reservation.local_addr()?, reservation };
+    /// Reserves an address. `key` is its configuration key, for error messages.
+    pub(super) fn new(key: &'static str, address: SocketAddr) -> Result<Self, ServerError> {
+        let reservation = bind_socket(address).map_err(listen_error(key, address))?;
+        let port = Self { key, address: reservation.local_addr()?, reservation };
         // Linux lets all sockets with `SO_REUSEADDR` share a port until one of them has listened.
         drop(port.listen()?);
         Ok(port)
@@ -53,24 +53,24 @@ impl ReservedPort {
     pub(super) fn listen(&self) -> Result<TcpListener, ServerError> {
         // Share the port only for this moment, so that no other process can bind it.
         self.reservation.set_reuseaddr(true)?;
-        let listener = bind(self.section, self.address);
+        let listener = bind(self.key, self.address);
         self.reservation.set_reuseaddr(false)?;
         listener
     }
 }
 
-/// Listens on an address. `section` is its configuration section, for error messages.
-pub(super) fn bind(section: &'static str, address: SocketAddr) -> Result<TcpListener, ServerError> {
+/// Listens on an address. `key` is its configuration key, for error messages.
+pub(super) fn bind(key: &'static str, address: SocketAddr) -> Result<TcpListener, ServerError> {
     bind_socket(address)
         .and_then(|socket| socket.listen(BACKLOG))
-        .map_err(listen_error(section, address))
+        .map_err(listen_error(key, address))
 }
 
 fn listen_error(
-    section: &'static str,
+    key: &'static str,
     address: SocketAddr,
 ) -> impl FnOnce(std::io::Error) -> ServerError {
-    move |source| ServerError::Listen { section, address, source }
+    move |source| ServerError::Listen { key, address, source }
 }
 
 fn bind_socket(address: SocketAddr) -> std::io::Result<TcpSocket> {
@@ -110,15 +110,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_reserved_port_refuses_clients_and_other_servers() {
-        let port = ReservedPort::new("api", (Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let port = ReservedPort::new("api.listen", (Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         // The connections of one server must not keep the next one from listening.
         let mut connections = Vec::new();
         for _ in 0..3 {
             let refused = TcpStream::connect(port.address).await.unwrap_err();
             assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
-            assert!(matches!(bind("peers", port.address), Err(ServerError::Listen { .. })));
+            assert!(matches!(bind("peers.listen", port.address), Err(ServerError::Listen { .. })));
             assert!(matches!(
-                ReservedPort::new("aws", port.address),
+                ReservedPort::new("aws.listen", port.address),
                 Err(ServerError::Listen { .. })
             ));
 
@@ -130,7 +130,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_burst_of_connections_waits_to_be_accepted() {
-        let listener = bind("api", (Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let listener = bind("api.listen", (Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let mut waiting = Vec::new();
         for number in 0..500 {
             // Nothing is accepted, so a dropped attempt would never succeed.

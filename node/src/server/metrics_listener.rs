@@ -23,7 +23,7 @@ pub(super) fn serve(
     connections_max: usize,
 ) -> Result<AdminProbes, ServerError> {
     let (sender, probes) = watch::channel(Router::new());
-    let listener = listeners::bind("admin", address)?;
+    let listener = listeners::bind("admin.listen", address)?;
     let router =
         Router::new().route("/metrics", get(page)).route("/v1/sys/live", get(StatusCode::OK));
     tokio::spawn(plain_http::serve(listener, connections_max, move || {

@@ -52,18 +52,20 @@ pub(super) async fn open(
 ) -> Result<Option<OpenedNode>, ServerError> {
     let budget = DescriptorBudget::claim()?;
 
-    let reserve = |section, address: Option<_>| match address {
-        Some(address) => ReservedPort::new(section, address).map(Some),
-        None => Ok(None),
+    // `setup` and the restart check read the same list, so they know every port that is opened here.
+    let addresses = config.listeners();
+    let reserve = |wanted: &str| {
+        let listener = addresses.iter().find(|(key, _)| *key == wanted);
+        listener.map(|&(key, address)| ReservedPort::new(key, address)).transpose()
     };
-    let api = reserve("api", config.api.as_ref().map(|api| api.listen))?;
-    let peers = listeners::bind("peers", config.peers.listen)?;
+    let api = reserve("api.listen")?;
+    let peers = listeners::bind("peers.listen", config.peers.listen)?;
     let optional = OptionalPorts {
-        aws: reserve("aws", config.aws.as_ref().map(|it| it.listener.listen))?,
-        kmip: reserve("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
-        vault: reserve("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
-        plain_console: reserve("console", config.console.plain_listen)?,
-        crl: reserve("crl", config.crl.listen)?,
+        aws: reserve("aws.listen")?,
+        kmip: reserve("kmip.listen")?,
+        vault: reserve("vault.listen")?,
+        plain_console: reserve("console.plain_listen")?,
+        crl: reserve("crl.listen")?,
     };
     let admin_probes = metrics_listener::serve(config.admin_listen, budget.metrics)?;
     let warnings = Warnings::default();
