@@ -33,7 +33,7 @@ pub(crate) enum FileProblem {
     OtherNode,
     #[error("[hsm.seal] was added, but an existing token cannot be sealed")]
     NewSeal,
-    /// The configured token does not open. It may be another than the one in use.
+    /// The configured token does not open. `is_in_use` says whether the node is running with it.
     #[error("{}", describe(error))]
     Token { error: OpenError, is_in_use: bool },
     #[error(
@@ -60,8 +60,8 @@ pub(crate) enum FileProblem {
 }
 
 impl FileProblem {
-    /// Whether the next start is certain to fail. A new configuration may also have settings and name
-    /// files that only the node's next release, pod or unit will have.
+    /// Whether the next start is certain to fail. Other problems may be false alarms, because a new
+    /// configuration can use settings or files that only the next release, pod or systemd unit has.
     pub(crate) fn is_certain(&self) -> bool {
         match self {
             Self::Token { is_in_use, .. } => *is_in_use,
@@ -184,7 +184,7 @@ impl FileMonitor {
     }
 }
 
-/// A read-only file system does not count, because the node's next unit may make it writable.
+/// Ignores a read-only file system, because the node's next systemd unit may make it writable.
 fn is_writable(file: &Path) -> bool {
     let existing = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
     !file.is_dir() && matches!(access(existing, Access::WRITE_OK), Ok(()) | Err(Errno::ROFS))

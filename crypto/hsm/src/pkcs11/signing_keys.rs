@@ -129,7 +129,8 @@ impl SigningSession<'_> {
         })
     }
 
-    /// Returns a private key that has the public key `spki` and may sign. `name` is where it once was.
+    /// Returns a private key that has the public key `spki` and may sign. The search starts with
+    /// `name`, which the key had when it was linked.
     pub(super) fn locate(&self, name: &ObjectName, spki: &[u8]) -> Result<TokenKey, CallError> {
         let known = self.token.cache().keys.by_spki.get(spki).cloned();
         let mut found = None;
@@ -207,8 +208,8 @@ impl SigningSession<'_> {
         found.ok_or_else(|| failure.unwrap_or_else(|| CallError::Missing(missing.into())))
     }
 
-    /// Returns the key if it can sign for `spki`. Otherwise tells `on_unfit`, with the error if it may
-    /// be the right key. Fails only if the search cannot continue.
+    /// Returns the key if it can sign for `spki`. Otherwise calls `on_unfit`, and passes an error if
+    /// this may be the right key but cannot be used. Fails only if the search cannot continue.
     fn examine(
         &self,
         handle: ObjectHandle,
@@ -229,7 +230,8 @@ impl SigningSession<'_> {
         Ok(None)
     }
 
-    /// Fails for a key that must not sign, unless its attributes show that it is another key.
+    /// Returns whether `key` belongs to `spki`. Fails if the key is not allowed to sign, unless its
+    /// attributes already show that it is another key.
     fn has_public_key(&self, key: &TokenKey, spki: &[u8]) -> Result<bool, CallError> {
         let is_same = self.compare_attributes(key.handle, spki)?;
         if is_same == Some(false) {
@@ -289,7 +291,7 @@ impl SigningSession<'_> {
         Ok(())
     }
 
-    /// Whether `objects` allows this label, or every label if there is none.
+    /// Whether `objects` allows this label. For `None`, whether it allows every label.
     fn is_listed(&self, label: Option<&String>) -> bool {
         let objects = self.token.setup.objects.as_ref();
         objects.is_none_or(|objects| label.is_some_and(|label| objects.contains(label)))

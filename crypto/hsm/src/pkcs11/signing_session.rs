@@ -76,7 +76,7 @@ impl SigningToken {
         // Some releases of CloudHSM's module have no read-only sessions.
         let raw = context.open_ro_session_no_drop(slot);
         let raw = raw.or_else(|_| context.open_rw_session_no_drop(slot)).map_err(unusable)?;
-        // NetHSM's module keeps the PIN for each session, and calls them all logged in.
+        // NetHSM's module needs a login for each session, although it reports them all as logged in.
         if !self.is_login_shared.load(Ordering::Relaxed) {
             match self.login.repeat(&raw, UserType::User) {
                 Ok(true) => {}
@@ -159,7 +159,8 @@ impl<'a> SigningSession<'a> {
         result
     }
 
-    /// Between two lists, it is enough that a key of the last one can be read.
+    /// Checks that the token works. To avoid listing its keys more often than [`LIST_INTERVAL`], this
+    /// reads a key from the last list instead.
     fn check(&self) -> Result<(), CallError> {
         let listed = self.token.cache().listed.filter(|(_, time)| time.elapsed() < LIST_INTERVAL);
         let is_readable =

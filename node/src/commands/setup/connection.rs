@@ -76,7 +76,7 @@ impl Connection {
             .voter_addresses()
             .map(|addresses| format!("https://{}", addresses.api))
             .collect();
-        // The default of `--addr` suits `kubectl port-forward`, and you may also write it out.
+        // An explicit `--addr` is kept even if it equals the default, as with `kubectl port-forward`.
         let source = crate::program().get_matches().value_source("addresses");
         if source == Some(ValueSource::DefaultValue) && !described.is_empty() {
             options.addresses = described;

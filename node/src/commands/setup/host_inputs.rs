@@ -65,7 +65,7 @@ fn input<'a>(settings: &Settings, key: &str, text: &'a str) -> Option<&'a str> {
     }
     let is_input = match name {
         "certificate" | "client_ca" | "client_certificate" | "client_key" => true,
-        // The `key` of a seal is no file.
+        // The `key` of a seal is not a file.
         "key" => settings.get(&format!("{section}.certificate")).is_some(),
         // The loader searches for a module without a directory.
         "module" => text.contains('/'),

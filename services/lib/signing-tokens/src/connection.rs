@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep};
 pub(crate) const WAITING_MAX: usize = 256;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DEADLINE_POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How many deadlines a call may take while the token responds to others, besides one for each session.
+/// While the token responds to other calls, a call may take one deadline for each session, plus this
+/// many.
 const EXTRA_DEADLINES: u32 = 16;
 
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl Connection {
         result.await.map_err(|_| lost())?
     }
 
-    /// Serves the calls until the token fails, or leaves one waiting without any reply for `deadline`.
+    /// Serves calls until the token fails, or sends no reply for `deadline` while a call is waiting.
     /// Returns the cause.
     pub(crate) async fn serve(
         &self,

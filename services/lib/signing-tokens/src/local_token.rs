@@ -268,7 +268,8 @@ impl LocalToken {
         let open = Arc::new(OpenToken { connection, pin_calls });
         let ready = |pin| State::Ready(Arc::clone(&open), pin);
         self.set_state(ready(None));
-        // It outlives the last change of the state, from which its callers then read the cause.
+        // Dropping this future fails the waiting calls, which then read the cause from the state. It is
+        // pinned here so that it is dropped only after the state has become `Failed`.
         let mut serve_pin_calls = pin!(async {
             loop {
                 let (call, reply) = waiting.recv().await.expect("`open` has a sender");

@@ -121,7 +121,7 @@ impl SigningTokens {
             let id = (linked.key.id, linked.version);
             let signed_at = key_health.lock().signed_at.get(&key.link.public_key_hash).copied();
             let has_signed = signed_at.is_some_and(|time| time.elapsed() < SIGNATURE_AGE_MAX);
-            // The signature also decides if only members of 0.5.0 have the token, which cannot locate.
+            // Nodes of 0.5.0 do not respond to `Locate`, so only a failed signature counts as a fault.
             if !(has_signed && key.is_in_token().await)
                 && let Err(error) = key.test_signature().await
             {

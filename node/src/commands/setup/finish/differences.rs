@@ -1,4 +1,4 @@
-//! Compares the description with the cluster, in what `finish` cannot change.
+//! Lists the differences between the description and the cluster that `finish` cannot correct.
 
 use wire::{ClusterOperators, ClusterStatus};
 

@@ -45,7 +45,7 @@ pub(super) async fn provide(
         }
         if !file.exists() || !is_accepted(&own.client()?).await? {
             create(&connection.client, name, roles, &file).await?;
-            // An interrupted run may have created one, but so may a person who still uses it.
+            // An earlier token of this name is not revoked, because a person may still use it.
             for earlier in same_name {
                 print_stderr(format_args!(
                     "note: the token {} is also called {name}: revoke it if it is no longer needed",

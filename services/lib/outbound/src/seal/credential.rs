@@ -28,8 +28,9 @@ pub struct SealCredential {
 /// What ends a seal's credential.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum CredentialLimit {
+    /// The Vault token never expires.
     None,
-    /// Only a missed renewal.
+    /// The Vault token ends only if a renewal is missed.
     Renewed,
     /// A static secret, whose expiry only its issuer knows.
     Unobservable,
