@@ -78,6 +78,10 @@ pub(crate) fn machine(id: MachineId) -> Vec<u8> {
     record_key(tables::MACHINE, &[&id.0])
 }
 
+pub(crate) fn revoked_machine(namespace: &Namespace, name: &Name) -> Vec<u8> {
+    record_key(tables::REVOKED_MACHINE, &[namespace.as_bytes(), &[0], name.as_bytes()])
+}
+
 pub(crate) fn machine_names(namespace: &Namespace) -> Vec<u8> {
     record_key(tables::MACHINE_NAME, &[namespace.as_bytes(), &[0]])
 }

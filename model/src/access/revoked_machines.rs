@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::record_keys as at;
 use super::state::{Account, Machine};
-use crate::machine::records::{read, visit};
-use crate::machine::tables::{self, record_key};
-use crate::machine::{ApplyContext, ApplyError, Principal, Records, StateReadError};
-use crate::{FORMAT_8, view};
+use crate::machine::records::{parse, read, visit};
+use crate::machine::{ApplyContext, ApplyError, Principal, Records, StateReadError, tables};
+use crate::view;
 
 /// What still restricts the revoked machines that had one name. State format 8 added this record.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -44,8 +43,14 @@ impl RevokedMachine {
     }
 }
 
-fn key_of(namespace: &Namespace, name: &Name) -> Vec<u8> {
-    record_key(tables::REVOKED_MACHINE, &[namespace.as_bytes(), &[0], name.as_bytes()])
+/// Looks up the revoked machines that had one name. Before state format 8 this finds nothing, and the
+/// caller must use [`revoked_machines`].
+pub fn revoked_machine(
+    records: &dyn Records,
+    namespace: &Namespace,
+    name: &Name,
+) -> Result<Option<RevokedMachine>, StateReadError> {
+    read(records, &at::revoked_machine(namespace, name))
 }
 
 /// Returns the revoked machines that policies may still mention, by namespace and name.
@@ -54,11 +59,11 @@ pub fn revoked_machines(
 ) -> Result<BTreeMap<(Namespace, Name), RevokedMachine>, StateReadError> {
     let mut revoked = BTreeMap::new();
     visit(records, &[tables::REVOKED_MACHINE], &mut |record, value| {
-        let stored: RevokedMachine = crate::machine::records::parse(record, value)?;
+        let stored: RevokedMachine = parse(record, value)?;
         revoked.insert((stored.namespace.clone(), stored.name.clone()), stored);
         Ok(())
     })?;
-    if view::cluster(records)?.is_some_and(|cluster| cluster.format >= FORMAT_8) {
+    if view::has_format_8(records)? {
         return Ok(revoked);
     }
     // Before format 8, only the access history has the names of revoked machines.
@@ -79,20 +84,22 @@ pub fn revoked_machines(
 }
 
 impl ApplyContext<'_> {
-    /// Copies what the history has, which pruning would delete. Call this before the switch to format 8.
+    /// Stores the revoked machines that only the access history knows, because the history can be pruned.
+    /// Call this before the switch to format 8.
     pub(crate) fn store_revoked_machines(&mut self) -> Result<(), ApplyError> {
         for ((namespace, name), revoked) in revoked_machines(&self.draft)? {
-            self.draft.put(key_of(&namespace, &name), &revoked);
+            self.draft.put(at::revoked_machine(&namespace, &name), &revoked);
         }
         Ok(())
     }
 
-    /// Call this before the machine's account is removed.
+    /// Stores the policies and the ban of a machine that is being revoked. Call this before the machine's
+    /// account is removed.
     pub(super) fn remember_restrictions(&mut self, machine: &Machine) -> Result<(), ApplyError> {
         if !self.has_format_8()? {
             return Ok(());
         }
-        let record = key_of(&machine.namespace, &machine.name);
+        let record = at::revoked_machine(&machine.namespace, &machine.name);
         let earlier = read::<RevokedMachine>(&self.draft, &record)?;
         let mut revoked = RevokedMachine::new(machine);
         for (id, scope, name) in earlier.into_iter().flat_map(|earlier| earlier.policies) {
@@ -112,8 +119,8 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn inherit_ban(&mut self, machine: &Machine) -> Result<(), ApplyError> {
-        let record = key_of(&machine.namespace, &machine.name);
-        let ban = read::<RevokedMachine>(&self.draft, &record)?.and_then(|revoked| revoked.ban);
+        let revoked = revoked_machine(&self.draft, &machine.namespace, &machine.name)?;
+        let ban = revoked.and_then(|revoked| revoked.ban);
         if let Some((_, not_before)) = ban.filter(|(_, end)| self.is_ban(*end)) {
             let account = Account { revision: self.revision, not_before };
             self.draft.put(at::account(&Principal::Machine(machine.id)), &account);
@@ -121,7 +128,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// An ordinary revocation sets `not_before` to the millisecond after it.
+    /// Whether `not_before` is a ban. An ordinary revocation sets it only one millisecond ahead.
     fn is_ban(&self, not_before: Time) -> bool {
         not_before.0 > self.now.0.saturating_add(1)
     }

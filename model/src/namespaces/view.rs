@@ -1,5 +1,7 @@
 //! Read-only queries for namespaces.
 
+use std::collections::BTreeSet;
+
 use model_types::{Namespace, Scope};
 
 use super::record_keys as at;
@@ -23,6 +25,19 @@ pub fn namespaces(
     limit: usize,
 ) -> Result<Vec<NamespaceRecord>, StateReadError> {
     range(records, &[tables::NAMESPACE], after.map(str::as_bytes), limit)
+}
+
+/// Returns the names of all namespaces, including deleted ones. It includes `default` even before that
+/// namespace has a record.
+pub fn namespace_names(records: &dyn Records) -> Result<BTreeSet<Namespace>, StateReadError> {
+    let stored = namespaces(records, None, usize::MAX)?.into_iter();
+    Ok(stored.map(|namespace| namespace.name).chain([Namespace::default()]).collect())
+}
+
+/// Returns the cluster's scope, followed by the scope of each of [`namespace_names`].
+pub fn cluster_and_namespace_scopes(records: &dyn Records) -> Result<Vec<Scope>, StateReadError> {
+    let scopes = namespace_names(records)?.into_iter().map(Scope::Namespace);
+    Ok([Scope::Cluster].into_iter().chain(scopes).collect())
 }
 
 pub fn counts(records: &dyn Records, scope: &Scope) -> Result<ResourceCounts, StateReadError> {

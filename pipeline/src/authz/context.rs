@@ -260,9 +260,8 @@ impl<'a> AuthorizationContext<'a> {
         &self,
         rights: &[Right],
     ) -> Result<BTreeMap<Namespace, Vec<Right>>, Error> {
-        let stored = view::namespaces(self, None, usize::MAX)?.into_iter().map(|it| it.name);
         let mut found = BTreeMap::new();
-        for name in stored.chain([Namespace::default()]).collect::<BTreeSet<_>>() {
+        for name in view::namespace_names(self)? {
             let scope = Scope::Namespace(name.clone());
             let allowed = self.allowed_rights(&scope, rights.iter().copied())?;
             if !allowed.is_empty() && self.load_resource(&scope)?.namespace_exists() {

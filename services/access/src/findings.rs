@@ -6,7 +6,7 @@ use pipeline::{AuthorizationContext, Error, RequestContext};
 use values::Finding;
 
 use crate::messages::Issuer;
-use crate::policies::outdated::{RevokedMachines, replaced_key_findings};
+use crate::policies::outdated::{replaced_key_findings, replaced_machine_findings};
 use crate::service::AccessService;
 
 const FROZEN_NAMED_MAX: usize = 20;
@@ -28,7 +28,7 @@ impl AccessService {
             if may(Right::ListBindings)? {
                 all.extend(inherited_bindings(authz)?);
             }
-            all.extend(RevokedMachines::read(authz)?.findings(authz)?);
+            all.extend(replaced_machine_findings(authz)?);
             all.extend(replaced_key_findings(authz)?);
             all.extend(frozen_namespaces(authz)?);
             Ok(all)

@@ -1,4 +1,4 @@
-//! Warns about approval rules that too few people can approve under.
+//! Warns about approval rules that need more approvers than the cluster has.
 
 use std::collections::BTreeSet;
 
@@ -20,9 +20,7 @@ impl ApprovalService {
             if !view::has_approval_rules(authz)? {
                 return Ok(findings);
             }
-            let namespaces = view::namespaces(authz, None, usize::MAX)?.into_iter();
-            let scopes = namespaces.map(|namespace| Scope::Namespace(namespace.name));
-            for scope in [Scope::Cluster].into_iter().chain(scopes) {
+            for scope in view::cluster_and_namespace_scopes(authz)? {
                 for rule in view::approval_rules(authz, &scope)? {
                     if authz.is_allowed(Right::ListApprovalRules, &scope)?
                         && let Some(warning) = warning(authz, &scope, &rule.quorum)?
@@ -38,19 +36,18 @@ impl ApprovalService {
     }
 }
 
-/// Returns a warning if the present role bindings let no request get the approvals of `quorum`.
+/// Returns a warning if, with the current role bindings, no request could get the approvals of `quorum`.
 pub(crate) fn warning(
     authz: &AuthorizationContext<'_>,
     scope: &Scope,
     quorum: &Quorum,
 ) -> Result<Option<String>, Error> {
     let needed = usize::from(quorum.approvals);
-    let has_issuer = |name: &str| -> Result<bool, Error> {
-        Ok(view::issuers(authz)?.iter().any(|issuer| issuer.name == name))
-    };
+    let issuers = view::issuers(authz)?;
+    let has_issuer = |name: &str| issuers.iter().any(|issuer| issuer.name == name);
     // The cluster does not know the members of a group.
     if let Some((issuer, _)) = quorum.group.as_deref().and_then(|group| group.split_once('/')) {
-        return Ok((!has_issuer(issuer)?).then(|| {
+        return Ok((!has_issuer(issuer)).then(|| {
             format!("no request can be approved, because no issuer has the name {issuer}")
         }));
     }
@@ -64,7 +61,7 @@ pub(crate) fn warning(
     let mut approvers = BTreeSet::new();
     for binding in bindings {
         match &binding.holder {
-            RoleHolder::Group(issuer, _) if !has_issuer(issuer)? => {}
+            RoleHolder::Group(issuer, _) if !has_issuer(issuer) => {}
             RoleHolder::Group(..) if quorum.role.is_none_or(|role| role == binding.role) => {
                 return Ok(None);
             }
@@ -106,7 +103,8 @@ fn may_approve(
     caller.map_or(Ok(false), |caller| authz.could_approve(&caller, quorum, scope))
 }
 
-/// How many of the credentials, each given by its people, could approve one request of `requester`.
+/// Counts the approvals that one request of `requester` could get. Each set holds the people who can use
+/// one credential, and no person may count twice.
 fn count_others(approvers: &[BTreeSet<Person>], requester: &BTreeSet<Person>) -> usize {
     let mut counted = requester.clone();
     let mut count = 0;

@@ -49,8 +49,9 @@ impl ApprovalService {
     ) -> Result<Vec<String>, Error> {
         let scope = request.scope();
         let rule = parse(&scope, id, new)?;
-        let render = |authz: &AuthorizationContext<'_>| render_with_warnings(authz, &scope, rule);
-        Ok(self.requests.read_authenticated_locally(request, render)?.warnings)
+        let read =
+            |authz: &AuthorizationContext<'_>| approvers::warning(authz, &scope, &rule.quorum);
+        Ok(Vec::from_iter(self.requests.read_authenticated_locally(request, read)?))
     }
 
     pub async fn delete_rule(
@@ -132,7 +133,7 @@ fn parse(scope: &Scope, id: &Name, new: &PutApprovalRule) -> Result<model::Appro
     }) {
         return Err(invalid(
             "from.group",
-            "have the form `<issuer>/<name>`, without white space around the name",
+            "have the form `<issuer>/<name>`, without whitespace around the name",
         ));
     }
     if group.is_some() && role.is_some() {

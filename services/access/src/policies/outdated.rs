@@ -1,6 +1,6 @@
 //! Finds the `forbid` statements that a machine or key escapes because it has taken the name of another.
 //!
-//! A policy has the id of a machine or key, and a new one with the same name gets a new id.
+//! A policy refers to a machine or key by its id, and a new one with the same name gets a new id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +12,21 @@ use values::Finding;
 
 const FINDING: &str = "outdated_forbid";
 
-/// The revoked machines that policies may still mention.
-pub(crate) struct RevokedMachines(BTreeMap<(Namespace, Name), RevokedMachine>);
+/// Finds revoked machines by name.
+pub(crate) enum RevokedMachines {
+    /// From state format 8, each name has its own record.
+    Stored,
+    /// Earlier formats need a search of the access history, which is done once for all names.
+    FromHistory(BTreeMap<(Namespace, Name), RevokedMachine>),
+}
 
 impl RevokedMachines {
     pub(crate) fn read(authz: &AuthorizationContext<'_>) -> Result<Self, Error> {
-        Ok(Self(model::revoked_machines(&authz.untracked())?))
+        let records = authz.untracked();
+        if view::has_format_8(&records)? {
+            return Ok(Self::Stored);
+        }
+        Ok(Self::FromHistory(model::revoked_machines(&records)?))
     }
 
     /// Describes each policy that restricts a revoked machine of the same name, but not `machine`.
@@ -26,41 +35,55 @@ impl RevokedMachines {
         authz: &AuthorizationContext<'_>,
         machine: &Machine,
     ) -> Result<Vec<String>, Error> {
-        let revoked = self.0.get(&(machine.namespace.clone(), machine.name.clone()));
-        let mut found = Vec::new();
-        for (old_id, scope, id) in revoked.iter().flat_map(|revoked| &revoked.policies) {
-            if view::policy(authz, scope, id)?.is_none() {
-                continue;
-            }
-            let is_outdated =
-                authz.load_resource_untracked(scope.clone())?.policies().any(|policy| {
-                    (policy.scope(), policy.id()) == (scope, id)
-                        && restricts(policy, *old_id)
-                        && !restricts(policy, machine.id)
-                });
-            if is_outdated {
-                found.push(describe(authz, scope, id, *old_id)?);
-            }
-        }
-        Ok(found)
+        let Machine { namespace, name, .. } = machine;
+        let revoked = match self {
+            Self::Stored => model::revoked_machine(&authz.untracked(), namespace, name)?,
+            Self::FromHistory(all) => all.get(&(namespace.clone(), name.clone())).cloned(),
+        };
+        revoked.map_or(Ok(Vec::new()), |revoked| escaped_forbids(authz, &revoked, machine.id))
     }
+}
 
-    /// Returns a finding for each outdated policy of a machine that the caller may list.
-    pub(crate) fn findings(&self, authz: &AuthorizationContext<'_>) -> Result<Vec<Finding>, Error> {
-        let mut findings = Vec::new();
-        for (namespace, name) in self.0.keys() {
-            let Some(machine) = view::machine_named(authz, namespace, name)? else { continue };
-            if !authz.is_allowed(Right::ListMachines, &Scope::Namespace(namespace.clone()))? {
-                continue;
-            }
-            let fix = format!("strongroom machine show {name} --namespace {namespace}");
-            for problem in self.outdated_forbids(authz, &machine)? {
-                let message = format!("Machine {namespace}/{name}: {problem}.");
-                findings.push(Finding::serious(FINDING, &message, &fix));
-            }
+/// Describes each policy that restricts one of the `revoked` machines, but not their successor.
+fn escaped_forbids(
+    authz: &AuthorizationContext<'_>,
+    revoked: &RevokedMachine,
+    successor: MachineId,
+) -> Result<Vec<String>, Error> {
+    let mut found = Vec::new();
+    for (old_id, scope, id) in &revoked.policies {
+        if view::policy(authz, scope, id)?.is_none() {
+            continue;
         }
-        Ok(findings)
+        let is_outdated = authz.load_resource_untracked(scope.clone())?.policies().any(|policy| {
+            (policy.scope(), policy.id()) == (scope, id)
+                && restricts(policy, *old_id)
+                && !restricts(policy, successor)
+        });
+        if is_outdated {
+            found.push(describe(authz, scope, id, *old_id)?);
+        }
     }
+    Ok(found)
+}
+
+/// Returns a finding for each outdated policy of a machine that the caller may list.
+pub(crate) fn replaced_machine_findings(
+    authz: &AuthorizationContext<'_>,
+) -> Result<Vec<Finding>, Error> {
+    let mut findings = Vec::new();
+    for ((namespace, name), revoked) in model::revoked_machines(&authz.untracked())? {
+        let Some(machine) = view::machine_named(authz, &namespace, &name)? else { continue };
+        if !authz.is_allowed(Right::ListMachines, &Scope::Namespace(namespace.clone()))? {
+            continue;
+        }
+        let fix = format!("strongroom machine show {name} --namespace {namespace}");
+        for problem in escaped_forbids(authz, &revoked, machine.id)? {
+            let message = format!("Machine {namespace}/{name}: {problem}.");
+            findings.push(Finding::serious(FINDING, &message, &fix));
+        }
+    }
+    Ok(findings)
 }
 
 /// Returns a finding for each policy that the caller may list, and whose `forbid` names a deleted key
@@ -68,10 +91,8 @@ impl RevokedMachines {
 pub(crate) fn replaced_key_findings(
     authz: &AuthorizationContext<'_>,
 ) -> Result<Vec<Finding>, Error> {
-    let namespaces = view::namespaces(authz, None, usize::MAX)?.into_iter();
-    let scopes = namespaces.map(|namespace| Scope::Namespace(namespace.name));
     let mut findings = Vec::new();
-    for scope in [Scope::Cluster].into_iter().chain(scopes) {
+    for scope in view::cluster_and_namespace_scopes(authz)? {
         let stored = view::policies(authz, &scope, None, usize::MAX)?;
         if stored.iter().all(|(_, policy)| named_keys(&policy.text).is_empty())
             || !authz.is_allowed(Right::ListPolicies, &scope)?

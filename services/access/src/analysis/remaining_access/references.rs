@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::{AccessObject, AccessOrigin, Attribute, Principal, Records, RoleHolder, view};
-use model_types::{Action, Namespace, Right, Scope};
+use model_types::{Action, Right, Scope};
 use pipeline::{AuthorizationContext, Error};
 
 use super::describe::with_scope;
@@ -17,7 +17,8 @@ pub(super) struct Reference {
     list: Action,
 }
 
-/// Finds nothing for other kinds of principal, which keep their id when they get a new credential.
+/// Finds the references to a token. It finds none for other kinds of principal, because they keep their
+/// id when they get a new credential.
 pub(super) fn find(
     records: &dyn Records,
     principal: &Principal,
@@ -63,11 +64,8 @@ pub(super) fn find(
             add("audit sink", &sink.id, &Scope::Cluster, Action::ListSinks);
         }
     }
-    let stored = view::namespaces(records, None, usize::MAX)?.into_iter();
-    let names: BTreeSet<_> =
-        stored.map(|namespace| namespace.name).chain([Namespace::default()]).collect();
     let owner = Attribute::owner(principal);
-    for scope in names.into_iter().map(Scope::Namespace).chain([Scope::Cluster]) {
+    for scope in view::cluster_and_namespace_scopes(records)? {
         for rule in view::approval_rules(records, &scope)? {
             if rule.exempt.iter().any(|(exempt, _)| exempt == principal) {
                 add("approval rule", &rule.id, &scope, Action::ListApprovalRules);
@@ -82,7 +80,7 @@ pub(super) fn find(
     Ok(found)
 }
 
-/// Of the references that the caller may not list, only the kinds are given.
+/// Describes the references. If the caller may not list one, the description gives only its kind.
 pub(super) fn describe(
     authz: &AuthorizationContext<'_>,
     references: &[Reference],

@@ -35,8 +35,7 @@ impl Visibility {
         let mut namespaces = authz.namespaces_with(&rights)?;
         // Only a caller who may list the namespaces learns the names of those that are closed to them.
         if cluster.contains(&Right::ListNamespaces) {
-            let stored = view::namespaces(authz, None, usize::MAX)?.into_iter();
-            for name in stored.map(|namespace| namespace.name).chain([Namespace::default()]) {
+            for name in view::namespace_names(authz)? {
                 // A deleted namespace keeps its record.
                 if authz.load_resource(&Scope::Namespace(name.clone()))?.namespace_exists() {
                     namespaces.entry(name).or_default();
