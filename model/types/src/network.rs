@@ -22,6 +22,22 @@ pub struct Network {
 pub struct NetworkError;
 
 impl Network {
+    /// Parses a network as release 0.5 stored it: unlike `from_str`, this keeps the host bits of
+    /// `10.1.2.3/8`.
+    pub fn parse_with_host_bits(text: &str) -> Result<Self, NetworkError> {
+        let text = text.trim();
+        let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
+        let address: IpAddr = address.parse().map_err(|_| NetworkError)?;
+        let address_bits = if address.is_ipv4() { 32 } else { 128 };
+        let is_digits = |text: &&str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let prefix =
+            prefix.map_or(Some(address_bits), |it| Some(it).filter(is_digits)?.parse().ok());
+        // Reject IPv4-mapped networks. They would never match, because `contains` converts such
+        // addresses to IPv4.
+        let prefix = prefix.filter(|it| *it <= address_bits && address == address.to_canonical());
+        Ok(Self { address, prefix: prefix.ok_or(NetworkError)? })
+    }
+
     /// Whether every address of `other` is in this network.
     pub fn includes(self, other: Self) -> bool {
         self.prefix <= other.prefix && self.contains(other.address)
@@ -56,17 +72,7 @@ impl FromStr for Network {
     type Err = NetworkError;
 
     fn from_str(text: &str) -> Result<Self, NetworkError> {
-        let text = text.trim();
-        let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
-        let address: IpAddr = address.parse().map_err(|_| NetworkError)?;
-        let address_bits = if address.is_ipv4() { 32 } else { 128 };
-        let is_digits = |text: &&str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let prefix =
-            prefix.map_or(Some(address_bits), |it| Some(it).filter(is_digits)?.parse().ok());
-        // Reject IPv4-mapped networks. They would never match, because `contains` converts such
-        // addresses to IPv4.
-        let prefix = prefix.filter(|it| *it <= address_bits && address == address.to_canonical());
-        let prefix = prefix.ok_or(NetworkError)?;
+        let Self { address, prefix } = Self::parse_with_host_bits(text)?;
         // `ip address` prints `10.1.2.3/8`, which must equal `10.0.0.0/8`.
         let address = match address {
             IpAddr::V4(address) => {

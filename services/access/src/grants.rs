@@ -8,7 +8,9 @@ use model::{
 };
 use model_types::limits::{GRANT_CHAIN_MAX, GRANT_NAME_MAX, GRANT_PAIRS_MAX, KEY_GRANTS_MAX};
 use model_types::text::is_plain_line;
-use model_types::{Action, GrantId, GrantOperation, KeyName, Revision, Right, Scope, Time};
+use model_types::{
+    Action, GrantId, GrantOperation, KeyName, Network, Revision, Right, Scope, Time,
+};
 use pipeline::{
     AuthorizationContext, ChangeAccess, ChangeResponse, Context, EntityKind, Error, Page, ReadKeys,
     ReadResponse, RequestContext, paginate,
@@ -265,8 +267,30 @@ fn parse(authz: &AuthorizationContext<'_>, new: &values::CreateGrant) -> Result<
         expires_at,
         created_at: authz.now(),
     };
-    grant.id = derive_id(&grant, authz.request())?;
+    grant.id = match id_from_release_0_5(authz, &grant, new)? {
+        Some(id) => id,
+        None => derive_id(&grant, authz.request())?,
+    };
     Ok(grant)
+}
+
+/// Release 0.5 kept the host bits of a network such as `10.1.2.3/8`, and so derived another id from the
+/// same request. Returns that id if the key has such a grant.
+fn id_from_release_0_5(
+    authz: &AuthorizationContext<'_>,
+    grant: &Grant,
+    new: &values::CreateGrant,
+) -> Result<Option<GrantId>, Error> {
+    let texts = new.constraints.iter().flat_map(|constraints| &constraints.source);
+    let source: Vec<_> =
+        texts.filter_map(|text| Network::parse_with_host_bits(text).ok()).collect();
+    if source == grant.constraints.source {
+        return Ok(None);
+    }
+    let mut earlier = grant.clone();
+    earlier.constraints.source = source;
+    let id = derive_id(&earlier, authz.request())?;
+    Ok(view::key_grant(authz, &grant.namespace, &grant.key, id)?.map(|stored| stored.id))
 }
 
 fn parse_constraints(it: &values::GrantConstraints) -> Result<GrantConstraints, Error> {
