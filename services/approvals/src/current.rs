@@ -1,6 +1,6 @@
 //! Shows approvers the present state of the object that a request replaces or deletes.
 
-use model::{ApprovalRequest, ApprovalTarget, CaName, view};
+use model::{ApprovalRequest, ApprovalTarget, CaName, Principal, RoleHolder, view};
 use model_types::{Action, Name, Right, Scope, ca_key_name};
 use pipeline::{AuthorizationContext, Error};
 use serde_json::json;
@@ -46,6 +46,18 @@ pub(crate) fn current_fields(
             if may_see(Action::ShowProfile, Right::ShowKey, &ca_scope(ca))? =>
         {
             read_profile(ca, name)?.map(|profile| json!(profile))
+        }
+        // The request for a token's replacement names the roles, but not the scopes that it copies.
+        Some(ApprovalTarget::Principal(Principal::Token(id)))
+            if request.action == Action::CreateToken =>
+        {
+            let namespace = view::token_details(authz, *id)?.map(|details| details.namespace);
+            let scope = namespace.map_or(Scope::Cluster, Scope::Namespace);
+            let bindings = view::bindings_of(authz, &RoleHolder::Principal(Principal::Token(*id)))?;
+            let bindings: Vec<_> =
+                bindings.iter().map(|bound| format!("{}@{}", bound.role, bound.scope)).collect();
+            may_see(Action::ListTokens, Right::ListTokens, &scope)?
+                .then(|| json!({"role_bindings": bindings}))
         }
         Some(_) | None => None,
     };

@@ -65,7 +65,8 @@ pub struct Approval {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parameters: Vec<ApprovalParameter>,
     /// The present fields of the policy, approval rule or profile that the request replaces or
-    /// deletes. Present only when you read a single open request, and may decide it or read the object.
+    /// deletes, or the role bindings of the token that it replaces. Present only when you read a single
+    /// open request, and may decide it or read the object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub current: Vec<ApprovalParameter>,
     /// The requester's own explanation. The cluster does not verify it.

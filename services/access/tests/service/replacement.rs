@@ -7,7 +7,7 @@ use gateway::requests;
 use model_types::TokenRole::{self, Admin, Auditor, Officer, Operator, User};
 use pipeline::{Error, RequestTarget};
 use serde_json::json;
-use service_fixture::{Caller, Outcome, TestNode, first_page, key_name, name};
+use service_fixture::{Caller, Outcome, TestNode, first_page, key_name, name, wait_until};
 
 use crate::support::{AccessRequests, forbid, on_key, parse, permit, statement};
 
@@ -84,6 +84,29 @@ fn a_replacement_needs_the_rights_of_the_separate_steps() {
     let roleless = root.create_token(&[]).unwrap();
     replace(&tenant, &roleless, &[]).assert_code("forbidden");
     replace(&root, &user.create_child(&[]).unwrap(), &[]).assert_error("wrong_state", "child");
+}
+
+#[test]
+fn a_request_for_approval_shows_the_scope_of_each_binding() {
+    let node = TestNode::start();
+    let root = node.root();
+    let old = root.create_token(&[User]).unwrap();
+    root.create_namespace("a").bind(RequestTarget::Namespace, &old.principal, User).unwrap();
+    let new = parse(json!({"operations": ["create_token"], "approvals": 1}));
+    let place = RequestTarget::Namespace;
+    root.send(&requests::PutApprovalRule { place, id: name("tokens"), new }).unwrap();
+    // The cluster can store a request only after the audit service has loaded its HMAC key.
+    node.start_audit_tasks();
+    wait_until("the request is stored for approval", &|| {
+        matches!(replace(&root, &old, &[User]), Err(Error::ApprovalRequired(_)))
+    });
+
+    let list = requests::ListApprovals { state: None, page: first_page(9) };
+    let (pending, _) = root.send(&list).unwrap().value;
+    let shown = root.send(&requests::ShowApproval { id: pending[0].id }).unwrap().value;
+    let mut bindings: Vec<_> = shown.current.into_iter().map(|field| field.value).collect();
+    bindings.sort();
+    assert_eq!(bindings, ["user@namespace:a", "user@namespace:default"]);
 }
 
 #[test]
