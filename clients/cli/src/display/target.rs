@@ -12,7 +12,8 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{XattrFlags, fsetxattr, getxattr};
+use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
+use rustix::io::Errno;
 
 use crate::CliError;
 use naming::ReplaceError;
@@ -89,10 +90,7 @@ impl OutputTarget {
                     io::Error::new(error.kind(), format!("its owner cannot be kept: {error}"))
                 })?;
                 file.set_permissions(old.permissions())?;
-                let mut list = vec![0; ACL_BYTES_MAX];
-                if let Ok(length) = getxattr(name, ACL_ATTRIBUTE, &mut list[..]) {
-                    fsetxattr(file, ACL_ATTRIBUTE, &list[..length], XattrFlags::empty())?;
-                }
+                copy_acl(name, file)?;
             }
             Ok(target)
         };
@@ -257,6 +255,23 @@ impl Drop for TemporaryOutput {
             let _ = fs::remove_file(&self.temporary);
         }
     }
+}
+
+/// Gives `to` the POSIX ACL of `from`. If `from` has none, this removes the one that `to` may have
+/// inherited from its directory, which would give more users access.
+fn copy_acl(from: &Path, to: &File) -> io::Result<()> {
+    let mut acl = vec![0; ACL_BYTES_MAX];
+    let length = match getxattr(from, ACL_ATTRIBUTE, &mut acl[..]) {
+        Ok(length) => length,
+        Err(Errno::NODATA | Errno::NOTSUP) => {
+            return match fremovexattr(to, ACL_ATTRIBUTE) {
+                Ok(()) | Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
+                Err(error) => Err(error.into()),
+            };
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Ok(fsetxattr(to, ACL_ATTRIBUTE, &acl[..length], XattrFlags::empty())?)
 }
 
 fn write_error(name: &Path, error: &io::Error) -> String {

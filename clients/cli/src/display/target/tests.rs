@@ -1,6 +1,6 @@
 use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
 
-use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
+use rustix::fs::{CWD, FileType, Mode, makedev, mknodat, setxattr};
 
 use super::*;
 
@@ -219,4 +219,49 @@ fn temporary_file_is_kept_if_it_is_the_only_copy() {
     let temporary = pending.temporary.clone();
     drop(pending);
     assert!(temporary.exists());
+}
+
+/// Encodes the ACL `user::rw- user:READER:r-- group::--- mask::r-- other::---` as Linux stores it.
+fn acl_with_reader(reader: u32) -> Vec<u8> {
+    const VERSION: u32 = 2;
+    const NO_ID: u32 = u32::MAX;
+    let entries: [(u16, u16, u32); 5] =
+        [(0x01, 6, NO_ID), (0x02, 4, reader), (0x04, 0, NO_ID), (0x10, 4, NO_ID), (0x20, 0, NO_ID)];
+    let mut acl = VERSION.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        acl.extend(tag.to_le_bytes());
+        acl.extend(permissions.to_le_bytes());
+        acl.extend(id.to_le_bytes());
+    }
+    acl
+}
+
+#[test]
+fn a_replacement_keeps_the_mode_and_the_acl() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = directory.path().join("token");
+    let set_acl = |path: &Path, attribute: &str, reader: u32| {
+        setxattr(path, attribute, &acl_with_reader(reader), XattrFlags::empty())
+            .expect("this test needs a temporary directory that supports POSIX ACLs");
+    };
+    let mode_and_acl_after_replacement = |text: &str| {
+        let mut target = OutputTarget::replace_keeping_access(&name).unwrap();
+        target.write_all(text.as_bytes()).unwrap();
+        target.finish().unwrap();
+        assert_eq!(fs::read_to_string(&name).unwrap(), text);
+        let mut acl = vec![0; ACL_BYTES_MAX];
+        let length = getxattr(name.as_path(), ACL_ATTRIBUTE, &mut acl[..]).ok();
+        (fs::metadata(&name).unwrap().mode() & 0o777, length.map(|length| acl[..length].to_vec()))
+    };
+    fs::write(&name, "first").unwrap();
+    // The usual umask would remove the group's permission to write.
+    fs::set_permissions(&name, fs::Permissions::from_mode(0o660)).unwrap();
+    assert_eq!(mode_and_acl_after_replacement("second"), (0o660, None));
+
+    // New files in the directory now inherit a reader that the old file does not have.
+    set_acl(directory.path(), "system.posix_acl_default", 1001);
+    assert_eq!(mode_and_acl_after_replacement("third"), (0o660, None));
+
+    set_acl(&name, ACL_ATTRIBUTE, 1002);
+    assert_eq!(mode_and_acl_after_replacement("fourth"), (0o640, Some(acl_with_reader(1002))));
 }
