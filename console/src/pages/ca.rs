@@ -54,9 +54,12 @@ async fn keys(context: &Context, namespace: &str, part: &str) -> Result<Vec<Inve
         .await
 }
 
+/// Returns the problems of a CA and of its key. Both report `cannot_sign`, which is listed once.
 fn problems_of(keys: &[InventoryKey], ca: &CertificateAuthority) -> Vec<KeyProblem> {
     let of_key = keys.iter().filter(|key| key.name == ca.key).flat_map(|key| &key.problems);
-    ca.problems.iter().chain(of_key).cloned().collect()
+    let is_new =
+        |problem: &&KeyProblem| ca.problems.iter().all(|own| own.finding != problem.finding);
+    ca.problems.iter().chain(of_key.filter(is_new)).cloned().collect()
 }
 
 /// Without the permission, requesters may still revoke their own certificates, even if the CA cannot issue.

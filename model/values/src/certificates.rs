@@ -73,7 +73,8 @@ pub struct CertificateAuthority {
     /// Whether the CA needs a new key, because its certificate expires within 90 days or has expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expires_soon: bool,
-    /// What is wrong with the CAs above it: `issuer_compromised`. Its key has its own `problems`.
+    /// `issuer_compromised` if a CA above it is compromised, and `cannot_sign` if its linked key fails.
+    /// The key lists its other problems in its own `problems`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<crate::KeyProblem>,
     /// The limits on names and usages in the chain, which every new certificate must keep.
