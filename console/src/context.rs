@@ -202,7 +202,7 @@ impl Context {
             && (right.is_allowed_when_frozen() || !self.is_frozen(namespace))
     }
 
-    /// Like [`Self::may_in`], but also true if only a freeze is in the way.
+    /// Like [`Self::may_in`], but ignores whether the namespace is frozen.
     pub(crate) fn has_role_in(&self, namespace: &str, right: Right) -> bool {
         self.permissions.namespaces.get(namespace).is_some_and(|rights| contains(rights, right))
     }
@@ -211,8 +211,8 @@ impl Context {
         self.permissions.frozen_namespaces.iter().any(|name| name == namespace)
     }
 
-    /// The namespace that the request names, or else the first in which the user lists keys, if it is
-    /// frozen.
+    /// Returns the page's namespace if it is frozen. That is the namespace that the request names, or
+    /// else the first one in which the user may list keys.
     pub(crate) fn frozen_namespace(&self) -> Option<&str> {
         match self.optional("namespace") {
             Some(name) => self.permissions.frozen.then_some(name),

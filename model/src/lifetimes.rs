@@ -6,10 +6,11 @@ use crate::machine::records::parse;
 use crate::machine::{Records, StateReadError, tables};
 use crate::{AccessKey, ClientCertificate, MachineSecret, Principal, Token, view};
 
-// The first two constants also decide when a credential is deleted, so they are part of the state format.
-
-/// A credential that lives no longer than this is meant to expire.
+/// A credential that lives no longer than this is meant to expire, so it is not reported, and is deleted
+/// when it expires. All nodes must delete it in the same command, so a new value needs a new state format.
 const SHORT_LIFETIME_MAX: Span = Span::from_hours(24);
+/// The longest time for which a credential is reported before its expiry, and is kept and reported after
+/// it. This also decides when a record is deleted, so a new value needs a new state format.
 const NOTICE_MAX: Span = Span::from_hours(30 * 24);
 const PAGE_SIZE: usize = 256;
 
@@ -189,9 +190,10 @@ impl LifetimeKind {
     }
 }
 
-/// From format 8, a long-lived credential is kept after its expiry, so that it can be reported. It
-/// counts against quotas meanwhile, so it is kept for no longer than it was valid. Returns the end of
-/// that time, or `None` for any other record.
+/// Returns when a long-lived credential is deleted, or `None` for any other record and before format 8.
+///
+/// The credential is kept after its expiry, so that it can be reported. It counts against quotas
+/// meanwhile, so it is kept for no longer than it was valid.
 pub(crate) fn retained_until(
     records: &dyn Records,
     record: &[u8],

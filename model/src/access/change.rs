@@ -131,8 +131,8 @@ impl IssueToken {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct IssueRenewableToken(pub IssueToken);
 
-/// Issues the replacement of a token, which also counts as that token's people. The old token stays
-/// valid, so that its holder keeps access if the new secret is lost on its way.
+/// Issues the replacement of a token. For approvals, it counts as the same people as the old token, and
+/// as the caller. The old token stays valid, so that its holder keeps access if the response is lost.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ReplaceToken {
     pub old: TokenId,

@@ -115,8 +115,8 @@ impl ApplyContext<'_> {
         }
         let mut scopes = BTreeMap::<_, BTreeSet<_>>::new();
         for (scope, role, origin) in roles {
-            // Derive the binding id from the token id, the role and the number of the role's earlier
-            // scopes. Only a replacement can have a role in several scopes.
+            // Derive a unique binding id from the token id, the role, and the number of scopes in which
+            // this role is already bound. Only a replacement can have one role in several scopes.
             let role_scopes = scopes.entry(role).or_default();
             role_scopes.insert(scope.clone());
             let mut id = token.id.0;

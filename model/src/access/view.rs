@@ -84,7 +84,7 @@ pub fn original_token(
     read(records, &at::original_token(id))
 }
 
-/// Finds a deleted token in the access history, which has no sessions.
+/// Finds a deleted token in the access history. The history does not keep login sessions.
 pub fn removed_token(
     records: &dyn Records,
     id: TokenId,

@@ -34,7 +34,8 @@ pub struct KeyPosture {
     /// not.
     pub is_left_to_owner: bool,
     pub is_frozen: bool,
-    /// Whether a linked version fails in its token, which the state does not show.
+    /// Whether a linked version cannot sign in its signing token. The replicated state does not record
+    /// this, so the key service sets it.
     pub cannot_sign: bool,
     terms: Option<Box<KeyTerms>>,
     versions: Option<Box<VersionFacts>>,

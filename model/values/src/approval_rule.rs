@@ -65,7 +65,7 @@ pub struct ApprovalRule {
     pub from: Approvers,
     pub expires_after: Span,
     pub exempt: Vec<Exemption>,
-    /// Says so if too few people have a role that can approve.
+    /// Has a warning if too few people have a role that can approve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     pub revision: u64,

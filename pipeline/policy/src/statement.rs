@@ -159,7 +159,8 @@ impl Statement {
     /// Whether this is a `forbid` that names the principal, other than as an exception.
     pub fn restricts(&self, kind: crate::PrincipalKind, id: &str) -> bool {
         let mut is_named = self.principals == PrincipalMatcher::One(kind, id.into());
-        // The flag says whether a match lifts the statement. It is `None` where a match can do either.
+        // `is_exception` says whether a principal that an expression names is exempt from the statement.
+        // Each negation reverses it, and it is `None` where the expression could have either effect.
         let conditions = self.cedar.non_scope_constraints();
         let mut open = Vec::from_iter(conditions.map(|condition| (condition, Some(false))));
         while let Some((expression, mut is_exception)) = open.pop() {

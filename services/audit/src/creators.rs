@@ -24,7 +24,8 @@ const CREATIONS: [(Action, &str, &str); 4] = [
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
 /// An audit record's time can be ahead of the replicated clock, which dates the credential.
 const CLOCK_MARGIN: Span = Span::from_hours(1);
-/// How far a login's record can be ahead of what its session created, after a change of the leader.
+/// After a change of leader, a login's audit record can have a later time than the credentials that its
+/// session created. This margin allows for that.
 const LOGIN_MARGIN: Span = Span(60_000);
 const PAGE_SIZE: usize = 1_000;
 

@@ -216,7 +216,8 @@ fn explain_missing_list(records: &dyn Records, id: (KeyId, Version)) -> Result<E
     Ok(unavailable(id.1, &cause))
 }
 
-/// This is the only error with the code `hsm_unavailable` that carries a message.
+/// Uses `SigningTokenUnavailable` for every cause, because it is the only error with the code
+/// `hsm_unavailable` that carries a message.
 fn unavailable(version: Version, cause: &str) -> Error {
     Error::SigningTokenUnavailable(format!(
         "version {version} of the CA has no current revocation list, because {cause}"

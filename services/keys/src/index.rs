@@ -64,7 +64,7 @@ pub(crate) struct IndexQuery {
     pub(crate) after: Option<ListPosition>,
     pub(crate) limit: usize,
     pub(crate) now: Time,
-    /// The linked keys that fail in their tokens, which the state does not show.
+    /// The linked keys that cannot sign in their signing tokens. The replicated state does not record this.
     pub(crate) cannot_sign: BTreeSet<KeyId>,
 }
 

@@ -17,7 +17,7 @@ fn describe(finding: KeyFinding, key: &Key, posture: &KeyPosture) -> Option<Stri
     let is_of_ca = key.purpose == model_types::Purpose::CertificateAuthority;
     let rotate = if is_of_ca { "Roll the CA over" } else { "Rotate the key" };
     Some(match finding {
-        // `of_signing_faults` describes the last of these.
+        // `of_signing_faults` describes `CannotSign`, because it knows the causes.
         KeyFinding::NoRotation | KeyFinding::Exportable | KeyFinding::CannotSign => return None,
         KeyFinding::RotationOverdue => {
             format!("The key's rotation was due at {}.", time(posture.next_rotation))

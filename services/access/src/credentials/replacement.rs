@@ -18,7 +18,8 @@ use crate::validate::invalid;
 /// One audit record must list all the bindings, and one request for approval all their scopes.
 const BINDINGS_MAX: usize = 100;
 
-/// `token` is what `request` would create if it replaced no token.
+/// Builds the change that replaces the token `old_id`. `token` is what `request` would create without
+/// its field `replaces`.
 pub(super) fn build_replacement(
     authz: &AuthorizationContext<'_>,
     old_id: &str,
@@ -56,7 +57,7 @@ pub(super) fn build_replacement(
         let context = Context { granted_roles, ..authz.policy_context() };
         authz.require(Right::CreateBinding, scope, context)?;
     }
-    // Policies and approvers see the request's fields, so these must be true.
+    // Policies and approvers see the request's fields, so the fields must describe the old token.
     let requested_roles: BTreeSet<_> = request.roles.iter().collect();
     let comparisons = [
         ("name", token.name == old.name),
@@ -72,7 +73,7 @@ pub(super) fn build_replacement(
     let mut token = check_escalation(authz, IssueToken { roles, ..token })?;
     check_no_forbid_names(authz, id)?;
 
-    // A token without `persons` stands for its holder in the credentials that it has created.
+    // If a token has no `persons`, the credentials that it created name the token itself as their person.
     if details.persons.is_empty() {
         token.details.persons.insert(Principal::Token(id));
     }
@@ -120,8 +121,11 @@ fn check_no_forbid_names(authz: &AuthorizationContext<'_>, id: TokenId) -> Resul
     Ok(())
 }
 
-/// An exception for the token does not count, because its replacement only gets less, unless nobody
-/// could change the policy afterwards. An id that is not written as an entity could do either.
+/// Whether `policy` must be changed before the token `id` can be replaced.
+///
+/// That is so if a `forbid` restricts the token. An exception for the token is harmless, because the
+/// replacement only gets less access, except in a `forbid` on `put_policy`: the replacement could then not
+/// correct the policy. An id that is not written as `Token::"<id>"` is assumed to be a restriction.
 fn must_change_first(policy: &Policy, id: &str) -> bool {
     let text = policy.forbids_text();
     let guards_policies = |statement: &Statement| {
@@ -133,7 +137,7 @@ fn must_change_first(policy: &Policy, id: &str) -> bool {
     }) || text.matches(id).count() > text.matches(&format!("Token::\"{id}\"")).count()
 }
 
-/// A network that an earlier release has stored may have host bits.
+/// Ignores the host bits, which an earlier release may have stored.
 fn is_same_networks(left: &[Network], right: &[Network]) -> bool {
     let masked = |list: &[Network]| -> BTreeSet<_> {
         list.iter().map(|network| network.address_and_mask()).collect()

@@ -56,7 +56,8 @@ impl Rotate {
         let is_own = |token: &Token| caller.depends_on.contains(&format!("token:{}", token.id));
         let mut series: Vec<_> =
             tokens.iter().filter(|token| original_id(token) == original_id(old)).collect();
-        // The caller can revoke nothing after their own token, and a repetition needs the named one.
+        // Revoke the caller's own token last, because they can do nothing afterwards. Revoke the selected
+        // token after the remaining ones, because a repeated command must still find it.
         series.sort_by_key(|token| (is_own(token), token.id == id));
         let (named_by, created_count) = find_remains(client, &series).await?;
         let file = self.out.as_deref().map(|path| open(path, &series)).transpose()?;

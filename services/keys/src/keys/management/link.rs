@@ -193,7 +193,8 @@ impl KeyService {
     }
 }
 
-/// Fails unless the caller may create a key with one of the algorithms that a token may turn out to have.
+/// Fails unless the caller may create a key with at least one algorithm that can be linked. The key's
+/// actual algorithm is not known until the signing token has been searched.
 fn may_create_linked_key(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
     let scope = Scope::Namespace(authz.request().namespace.clone());
     let is_linkable =
