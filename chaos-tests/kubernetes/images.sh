@@ -14,7 +14,7 @@ ln -s "$STRONGROOM_BIN" strongroom
 if [ -n "${RELEASE_IMAGE-}" ]; then
     ln -s "$RELEASE_IMAGE" strongroom.tar
 else
-    "$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 env rm sleep tar
+    "$SCRIPTS/image.sh" strongroom.tar "$(image_in statefulset.yaml)" '["strongroom"]' "$PWD/strongroom" sh base64 cat env rm sleep tar
 fi
 
 # Versions of curl differ in the options that they accept.

@@ -169,6 +169,19 @@ def test_drain_waits_for_the_right_pin(site: Site) -> None:
     assert "token of another node" in site.fail("drain", *node.config, "--timeout", "3s")
 
 
+def test_drain_waits_if_a_seal_is_added_to_the_token_in_use(site: Site, google: Google) -> None:
+    node = Node(site, "n1", None).start()
+    Cluster(node)
+    node.configure(google.seal())
+    assert "cannot be sealed" in site.fail("drain", *node.config, "--timeout", "3s")
+
+    config = node.config[1].read_text()
+    node.config[1].write_text(config.replace(f'"{node.token}"', f'"{node.token}.new"'))
+    drained = site.run("drain", *node.config, "--timeout", "60s")
+    assert drained.returncode == 0
+    assert "must join the cluster again" in drained.stderr
+
+
 def test_a_jwt_that_nothing_replaces_is_reported(site: Site, google: Google) -> None:
     now = int(time.time())
 

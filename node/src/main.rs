@@ -15,6 +15,7 @@ mod metrics;
 mod secret_file;
 mod server;
 mod slot;
+mod socket;
 mod tls;
 mod unhandled;
 

@@ -1,6 +1,6 @@
 //! Binds the server's TCP listeners and manages the tasks that serve them.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 
 use tokio::net::{TcpListener, TcpSocket};
@@ -8,6 +8,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::failure::ServerError;
+use crate::socket::bind_socket;
 
 /// How many connections can wait to be accepted. The kernel drops further attempts, and the client
 /// repeats them only after a second, which is our clients' connect timeout. Tokio's default of 128
@@ -73,26 +74,6 @@ fn listen_error(
     move |source| ServerError::Listen { key, address, source }
 }
 
-fn bind_socket(address: SocketAddr) -> std::io::Result<TcpSocket> {
-    let bound = bind_exactly(address);
-    // `[::]` means all addresses, so fall back to IPv4 on a host without IPv6.
-    if let Err(error) = &bound
-        && address.ip() == Ipv6Addr::UNSPECIFIED
-        && error.kind() != std::io::ErrorKind::AddrInUse
-    {
-        return bind_exactly((Ipv4Addr::UNSPECIFIED, address.port()).into());
-    }
-    bound
-}
-
-fn bind_exactly(address: SocketAddr) -> std::io::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // A restarted node must be able to bind while its old connections are in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
-}
-
 /// Duplicates a listener, so that the socket stays open while one server hands over to the next.
 pub(super) fn duplicate_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     let copy = listener.as_fd().try_clone_to_owned()?;
@@ -101,6 +82,7 @@ pub(super) fn duplicate_listener(listener: &TcpListener) -> std::io::Result<TcpL
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
     use std::time::Duration;
 
     use tokio::net::TcpStream;

@@ -1,7 +1,7 @@
 //! Checks the local files that a running node would need to start again: its configuration, token,
 //! PIN, `node.json` and certificates. The seal has its own monitor.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::{CHECK_INTERVAL, pin};
 use crate::config::{Config, ConfigError, Token};
 use crate::data_dir::{self, DataDirError};
+use crate::socket::bind_socket;
 use crate::tls::{self, CertificateError};
 
 /// Shorter than the time after which `drain` takes the server for a dead one.
@@ -33,6 +34,9 @@ pub(crate) enum FileProblem {
     OtherNode,
     #[error("[hsm.seal] was added, but an existing token cannot be sealed")]
     NewSeal,
+    /// The chart seals a release in this way: each node starts with a new token, and joins again.
+    #[error("[hsm.seal] was added with a new `hsm.path`, so the node must join the cluster again")]
+    NewSealedToken,
     /// The configured token does not open. `is_in_use` says whether the node is running with it.
     #[error("{}", describe(error))]
     Token { error: OpenError, is_in_use: bool },
@@ -72,6 +76,7 @@ impl FileProblem {
             | Self::NodeFile(_)
             | Self::SharedPort(..) => true,
             Self::Config(_)
+            | Self::NewSealedToken
             | Self::UnverifiedLogin
             | Self::LogFile(_)
             | Self::Listener(..)
@@ -162,7 +167,15 @@ impl FileMonitor {
             |error| FileProblem::Token { error, is_in_use: new.hsm.token == old.hsm.token };
         match &new.hsm.token {
             _ if old.hsm.token.seal_kind().is_some() => {}
-            Token::Sealed { .. } => return Err(FileProblem::NewSeal),
+            Token::Sealed { path, .. } => {
+                let is_in_use =
+                    matches!(&old.hsm.token, Token::Embedded { path: used, .. } if used == path);
+                return Err(if is_in_use {
+                    FileProblem::NewSeal
+                } else {
+                    FileProblem::NewSealedToken
+                });
+            }
             Token::Embedded { path, pin_file, own_pin_file } => {
                 let serial = pin::check_files(path, pin_file, own_pin_file.as_deref());
                 if serial.map_err(unusable)? != self.token_serial {
@@ -198,7 +211,7 @@ fn check_listeners(old: &Config, new: &Config) -> Result<(), FileProblem> {
     let held = old.listeners();
     for (_, address) in new.listeners() {
         if held.iter().all(|(_, held)| held.port() != address.port()) {
-            TcpListener::bind(address).map_err(|error| FileProblem::Listener(address, error))?;
+            bind_socket(address).map_err(|error| FileProblem::Listener(address, error))?;
         }
     }
     Ok(())
@@ -223,6 +236,7 @@ pub(crate) fn login_digest(token: &Token) -> Result<Option<[u8; 32]>, OpenError>
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::net::TcpListener;
 
     use super::*;
 
