@@ -96,6 +96,8 @@ pub(super) enum Rule {
     Secret,
     /// The field decides about access, so a stored value is drift if the files omit it.
     Access,
+    /// The cluster stores this value if a request omits the field, so it is not drift.
+    DefaultsTo(&'static str),
     /// An approval rule for this permission also covers a change of the field.
     Like(Right),
     /// The field has the name of an object of this kind, in the same namespace.

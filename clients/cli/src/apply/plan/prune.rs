@@ -83,7 +83,11 @@ pub(in crate::apply) fn unmanaged_access(
 ) -> Vec<String> {
     let resource = kind.resource();
     let unmanaged = stored.fields.iter().filter(|(path, value)| {
-        resource.has(path, Rule::Access) && !fields::is_empty(value) && !wanted.contains_key(*path)
+        let is_default = fields::is_empty(value)
+            || resource
+                .rules(path)
+                .any(|rule| matches!(rule, Rule::DefaultsTo(text) if *value == text));
+        resource.has(path, Rule::Access) && !is_default && !wanted.contains_key(*path)
     });
     let unmanaged = unmanaged.filter(|_| kind != Kind::Policy || (resource.gives_access)(stored));
     unmanaged.map(|(path, value)| format!("`{path}` = {value}")).collect()

@@ -123,9 +123,16 @@ fn an_omitted_field_that_gives_access_is_drift() {
     );
     assert_eq!(outcome(&state, "[[policy]]\nid = 'p'"), (0, 1, 0));
 
-    let issuer = json!({"name": "corp", "groups": {"claim": "roles"}});
-    state.insert(&Collection::new(Kind::Issuer, None), issuer);
-    assert_eq!(outcome(&state, "[[issuer]]\nname = 'corp'").1, 1);
+    for (field, value, drift) in [
+        ("groups", json!({"claim": "roles"}), 1),
+        ("audiences", json!(["other"]), 1),
+        ("url", json!("https://other.example"), 1),
+        ("subject", json!({"type": "user", "claim": "email"}), 1),
+        ("subject", json!({"type": "user", "claim": "sub"}), 0),
+    ] {
+        state.insert(&Collection::new(Kind::Issuer, None), json!({"name": "corp", field: value}));
+        assert_eq!(outcome(&state, "[[issuer]]\nname = 'corp'").1, drift, "{field}");
+    }
     let rule = json!({"id": "r", "approvals": 1, "exempt": [{"principal": "user:corp/eve"}]});
     state.insert(&in_default(Kind::ApprovalRule), rule);
     assert_eq!(outcome(&state, "[[approval_rule]]\nid = 'r'"), (0, 1, 0));
