@@ -30,6 +30,8 @@ enum OverwritePolicy {
     Never,
     RequiresForce,
     Always,
+    /// Like `Always`, but a file that is overwritten in place keeps its mode.
+    KeepingAccess,
 }
 
 /// An open output destination. Its errors include the path.
@@ -83,7 +85,8 @@ impl OutputTarget {
     pub(crate) fn replace_keeping_access(name: &Path) -> Result<Self, CliError> {
         let open = || {
             let old = fs::metadata(name)?;
-            let target = Self::open_with(name, old.mode() & 0o777, OverwritePolicy::Always)?;
+            // Only the caller may open the temporary file until it has the right group and ACL.
+            let target = Self::open_with(name, 0o600, OverwritePolicy::KeepingAccess)?;
             if let FinishStep::Rename(_) = target.end {
                 let file = target.writer.get_ref();
                 fchown(file, Some(old.uid()), Some(old.gid())).map_err(|error| {
@@ -121,7 +124,9 @@ impl OutputTarget {
                 Ok((file, pending)) => (file, FinishStep::Rename(pending)),
                 Err(error) if is_unwritable_directory(&error) => {
                     let file = OpenOptions::new().write(true).open(path)?;
-                    naming::restrict_permissions(&file, mode)?;
+                    if !matches!(overwrite, OverwritePolicy::KeepingAccess) {
+                        naming::restrict_permissions(&file, mode)?;
+                    }
                     (file, FinishStep::InPlace { emptied: false })
                 }
                 Err(error) => return Err(error),
@@ -284,7 +289,7 @@ fn write_error(name: &Path, error: &io::Error) -> String {
 
 impl OverwritePolicy {
     fn allows_overwrite(self) -> bool {
-        matches!(self, Self::Always)
+        matches!(self, Self::Always | Self::KeepingAccess)
     }
 
     /// Returns the overwrite rule to use when the output path did not exist at the start. If
@@ -296,7 +301,7 @@ impl OverwritePolicy {
 
     fn exists_error(self, reason: &str, action: &str) -> io::Error {
         let advice = match self {
-            Self::Never => String::new(),
+            Self::Never | Self::KeepingAccess => String::new(),
             Self::RequiresForce | Self::Always => format!("; --force {action} it"),
         };
         io::Error::new(io::ErrorKind::AlreadyExists, format!("{reason}{advice}"))
