@@ -117,14 +117,12 @@ impl SigningTokens {
         key_health.lock().unconfigured_tokens = unconfigured;
         let mut failed = BTreeSet::new();
         for linked in linked.iter().take_while(|_| local.is_leader()) {
-            let Some(key) = local.read(|view| self.key_in_use(view, linked))? else { continue };
-            let id = (linked.key.id, linked.version);
-            let signed_at = key_health.lock().signed_at.get(&key.link.public_key_hash).copied();
-            let has_signed = signed_at.is_some_and(|time| time.elapsed() < SIGNATURE_AGE_MAX);
-            // Nodes of 0.5.0 do not respond to `Locate`, so only a failed signature counts as a fault.
-            if !(has_signed && key.is_in_token().await)
-                && let Err(error) = key.test_signature().await
-            {
+            let Some(key) = local.read(|view| self.key_in_use(view, linked)).transpose() else {
+                continue;
+            };
+            // A version whose records cannot be read cannot sign either, and must not end the round.
+            if let Err(error) = async { self.check_key(&key?).await }.await {
+                let id = (linked.key.id, linked.version);
                 let name = format!("{}/{}", linked.key.namespace, linked.key.name);
                 key_health.lock().faults.insert(id, (name, error.to_string()));
                 failed.insert(id);
@@ -133,6 +131,13 @@ impl SigningTokens {
         }
         key_health.lock().faults.retain(|id, _| failed.contains(id));
         Ok(())
+    }
+
+    async fn check_key(&self, key: &LinkedKey) -> Result<(), Error> {
+        let signed_at = self.0.key_health.lock().signed_at.get(&key.link.public_key_hash).copied();
+        let has_signed = signed_at.is_some_and(|time| time.elapsed() < SIGNATURE_AGE_MAX);
+        // Nodes of 0.5.0 do not respond to `Locate`, so only a failed signature counts as a fault.
+        if has_signed && key.is_in_token().await { Ok(()) } else { key.test_signature().await }
     }
 
     /// Returns `None` for a version that signs nothing in its present state.
