@@ -43,7 +43,9 @@ pub use names::{NamedCredential, NamedCredentials};
 pub use openid_keys::{OPENID_KEYS_MAX, OpenidKey, SetOpenidKey};
 pub use origins::{AccessObject, AccessOrigin, HeldCredential};
 pub use restrictions::{ForbidPolicy, Forbids, KeyRestrictions, ListedRestrictions, ParseForbids};
-pub use revoked_machines::{RevokedMachine, revoked_machine, revoked_machines};
+pub use revoked_machines::{
+    MachineRestrictions, RevokedMachine, revoked_machine, revoked_machines,
+};
 pub use state::*;
 pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};
 pub use tombstones::AccessTombstones;

@@ -5,6 +5,7 @@ use model_types::{KeyId, Name, Namespace, Scope};
 use sha2::{Digest, Sha256};
 
 use super::repeat_revocations::may_forbid;
+use super::revoked_machines::MachineRestrictions;
 use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Record, Records, StateReadError, tables};
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
 pub struct ListedRestrictions {
     pub keys: Vec<KeyRestrictions>,
     pub policies: Vec<ForbidPolicy>,
+    pub machines: Vec<MachineRestrictions>,
     /// The public keys that are derived from revoked bootstrap secrets.
     pub revoked_bootstrap_keys: Vec<[u8; 32]>,
 }
@@ -113,6 +115,7 @@ impl ApplyContext<'_> {
         for policy in &listed.policies {
             notes.extend(self.restore_forbid(policy, parse_forbids)?);
         }
+        self.restrict_machines(&listed.machines)?;
         Ok(notes)
     }
 

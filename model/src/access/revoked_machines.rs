@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::record_keys as at;
 use super::state::{Account, Machine};
 use crate::machine::records::{parse, read, visit};
-use crate::machine::{ApplyContext, ApplyError, Principal, Records, StateReadError, tables};
-use crate::view;
+use crate::machine::{
+    ApplyContext, ApplyError, Principal, Record, Records, StateReadError, tables,
+};
+use crate::{Policy, view};
 
 /// What still restricts the revoked machines that had one name. State format 8 added this record.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -18,29 +20,72 @@ pub struct RevokedMachine {
     pub name: Name,
     /// The id of each machine, with a policy that mentioned it when it was revoked.
     pub policies: Vec<(MachineId, Scope, Name)>,
-    /// The last machine and the end of its ban, which the next one inherits.
-    pub(super) ban: Option<(MachineId, Time)>,
+    /// The end of the last machine's ban, which the next one inherits.
+    banned_until: Option<Time>,
+}
+
+/// What a tombstone list says about the machines that have or had one name. The backup may lack them,
+/// and a restore then brings back only the policies with their ids.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MachineRestrictions {
+    pub namespace: Namespace,
+    pub name: Name,
+    /// The ids that policies mention.
+    pub ids: BTreeSet<MachineId>,
+    pub banned_until: Option<Time>,
+}
+
+impl MachineRestrictions {
+    /// Returns `None` if the machine or revoked machine in this record has no restriction.
+    pub(super) fn of_record(
+        records: &dyn Records,
+        (key, value): &Record,
+    ) -> Result<Option<Self>, StateReadError> {
+        let RevokedMachine { namespace, name, policies, banned_until } =
+            if key[0] == tables::REVOKED_MACHINE {
+                parse(key, value)?
+            } else {
+                RevokedMachine::of(records, &parse(key, value)?, view::now(records)?)?
+            };
+        let ids: BTreeSet<_> = policies.into_iter().map(|(id, ..)| id).collect();
+        let is_restricted = !ids.is_empty() || banned_until.is_some();
+        Ok(is_restricted.then_some(Self { namespace, name, ids, banned_until }))
+    }
 }
 
 impl RevokedMachine {
-    fn new(machine: &Machine) -> Self {
+    fn new(namespace: &Namespace, name: &Name) -> Self {
         Self {
-            namespace: machine.namespace.clone(),
-            name: machine.name.clone(),
+            namespace: namespace.clone(),
+            name: name.clone(),
             policies: Vec::new(),
-            ban: None,
+            banned_until: None,
         }
     }
 
-    fn add_policies(&mut self, records: &dyn Records, id: MachineId) -> Result<(), StateReadError> {
-        for (scope, policy) in view::policies_naming(records, id)? {
-            let entry = (id, scope, policy);
+    /// The present restrictions of one machine.
+    fn of(records: &dyn Records, machine: &Machine, now: Time) -> Result<Self, StateReadError> {
+        let mut revoked = Self::new(&machine.namespace, &machine.name);
+        for (scope, policy) in view::policies_naming(records, machine.id)? {
+            revoked.policies.push((machine.id, scope, policy));
+        }
+        let not_before = view::account(records, &Principal::Machine(machine.id))?.not_before;
+        revoked.banned_until = is_ban(not_before, now).then_some(not_before);
+        Ok(revoked)
+    }
+
+    fn add_policies(&mut self, policies: impl IntoIterator<Item = (MachineId, Scope, Name)>) {
+        for entry in policies {
             if !self.policies.contains(&entry) {
                 self.policies.push(entry);
             }
         }
-        Ok(())
     }
+}
+
+/// Whether `not_before` is a ban. An ordinary revocation sets it only one millisecond ahead.
+fn is_ban(not_before: Time, now: Time) -> bool {
+    not_before.0 > now.0.saturating_add(1)
 }
 
 /// Looks up the revoked machines that had one name. Before state format 8 this finds nothing, and the
@@ -77,7 +122,10 @@ pub fn revoked_machines(
             && let Some(machine) = crate::history::last_value::<Machine>(records, &at::machine(id))?
         {
             let entry = revoked.entry((machine.namespace.clone(), machine.name.clone()));
-            entry.or_insert_with(|| RevokedMachine::new(&machine)).add_policies(records, id)?;
+            let policies = RevokedMachine::of(records, &machine, view::now(records)?)?.policies;
+            entry
+                .or_insert_with(|| RevokedMachine::new(&machine.namespace, &machine.name))
+                .add_policies(policies);
         }
     }
     Ok(revoked)
@@ -101,35 +149,63 @@ impl ApplyContext<'_> {
         }
         let record = at::revoked_machine(&machine.namespace, &machine.name);
         let earlier = read::<RevokedMachine>(&self.draft, &record)?;
-        let mut revoked = RevokedMachine::new(machine);
+        let mut revoked = RevokedMachine::of(&self.draft, machine, self.now)?;
         for (id, scope, name) in earlier.into_iter().flat_map(|earlier| earlier.policies) {
             let policy = view::policy(&self.draft, &scope, &name)?;
             if policy.is_some_and(|policy| policy.machines().any(|named| named == id)) {
                 revoked.policies.push((id, scope, name));
             }
         }
-        revoked.add_policies(&self.draft, machine.id)?;
-        let not_before = view::account(&self.draft, &Principal::Machine(machine.id))?.not_before;
-        revoked.ban = self.is_ban(not_before).then_some((machine.id, not_before));
-        if revoked.policies.is_empty() && revoked.ban.is_none() {
+        if revoked.policies.is_empty() && revoked.banned_until.is_none() {
             return self.remove_if_stored(record);
         }
         self.draft.put(record, &revoked);
         Ok(())
     }
 
-    pub(super) fn inherit_ban(&mut self, machine: &Machine) -> Result<(), ApplyError> {
-        let revoked = revoked_machine(&self.draft, &machine.namespace, &machine.name)?;
-        let ban = revoked.and_then(|revoked| revoked.ban);
-        if let Some((_, not_before)) = ban.filter(|(_, end)| self.is_ban(*end)) {
-            let account = Account { revision: self.revision, not_before };
-            self.draft.put(at::account(&Principal::Machine(machine.id)), &account);
+    /// Stores the listed restrictions of the machines that the restored state lacks. Call this after the
+    /// listed policies are restored.
+    pub(super) fn restrict_machines(
+        &mut self,
+        listed: &[MachineRestrictions],
+    ) -> Result<(), ApplyError> {
+        if listed.is_empty() || !self.has_format_8()? {
+            return Ok(());
+        }
+        // Only existing machines have an index of their policies.
+        let mut mentions = BTreeMap::<_, Vec<_>>::new();
+        visit(&self.draft, &[tables::POLICY], &mut |record, value| {
+            let (scope, name) = crate::policies::parse_policy_record(record)?;
+            for id in parse::<Policy>(record, value)?.machines() {
+                mentions.entry(id).or_default().push((id, scope.clone(), name.clone()));
+            }
+            Ok(())
+        })?;
+        for MachineRestrictions { namespace, name, ids, banned_until } in listed {
+            let existing =
+                view::machine_named(&self.draft, namespace, name)?.map(|machine| machine.id);
+            let stored = revoked_machine(&self.draft, namespace, name)?;
+            let mut revoked = stored.unwrap_or_else(|| RevokedMachine::new(namespace, name));
+            for id in ids.iter().filter(|id| Some(**id) != existing) {
+                revoked.add_policies(mentions.remove(id).unwrap_or_default());
+            }
+            if existing.is_none() {
+                revoked.banned_until = revoked.banned_until.max(*banned_until);
+            }
+            if !revoked.policies.is_empty() || revoked.banned_until.is_some() {
+                self.draft.put(at::revoked_machine(namespace, name), &revoked);
+            }
         }
         Ok(())
     }
 
-    /// Whether `not_before` is a ban. An ordinary revocation sets it only one millisecond ahead.
-    fn is_ban(&self, not_before: Time) -> bool {
-        not_before.0 > self.now.0.saturating_add(1)
+    pub(super) fn inherit_ban(&mut self, machine: &Machine) -> Result<(), ApplyError> {
+        let revoked = revoked_machine(&self.draft, &machine.namespace, &machine.name)?;
+        let end = revoked.and_then(|revoked| revoked.banned_until);
+        if let Some(not_before) = end.filter(|end| is_ban(*end, self.now)) {
+            let account = Account { revision: self.revision, not_before };
+            self.draft.put(at::account(&Principal::Machine(machine.id)), &account);
+        }
+        Ok(())
     }
 }

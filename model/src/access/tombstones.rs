@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use trust::encode;
 
 use super::restrictions::ListedRestrictions;
+use super::revoked_machines::MachineRestrictions;
 use super::rule_fingerprints::{self, RULE_TABLES};
 use super::state::{Account, Binding, ClientCertificate, DeniedCredential, Token};
 use crate::machine::records::parse;
@@ -78,8 +79,12 @@ pub fn access_tombstones(
         restrictions.revoked_bootstrap_keys.extend(view::revoked_bootstrap_keys(records)?);
     }
     for record in &page {
-        if matches!(record.0[0], tables::KEY_NAME | tables::POLICY) {
-            restrictions.add(records, record)?;
+        match record.0[0] {
+            tables::KEY_NAME | tables::POLICY => restrictions.add(records, record)?,
+            tables::MACHINE | tables::REVOKED_MACHINE => {
+                restrictions.machines.extend(MachineRestrictions::of_record(records, record)?);
+            }
+            _ => {}
         }
         list.add(records, record)?;
     }
@@ -93,17 +98,13 @@ impl AccessTombstones {
         let (key, value) = record;
         let malformed = || tables::malformed(key);
         match key[0] {
-            tables::KEY_NAME => {}
+            tables::KEY_NAME | tables::REVOKED_MACHINE => {}
             tables::ACCOUNT => {
                 let Account { not_before, .. } = parse(key, value)?;
                 if not_before > Time(0) {
                     let principal = account_principal(&key[1..]).ok_or_else(malformed)?;
                     self.revoked_principals.push((principal, not_before));
                 }
-            }
-            tables::REVOKED_MACHINE => {
-                let ban = parse::<super::RevokedMachine>(key, value)?.ban;
-                self.revoked_principals.extend(ban.map(|(id, end)| (Principal::Machine(id), end)));
             }
             tables::DENIED_CREDENTIAL => {
                 let DeniedCredential { until, .. } = parse(key, value)?;

@@ -161,10 +161,23 @@ fn parse_restrictions(listed: &wire::ListedRestrictions) -> Option<model::Listed
             deletion_protection: key.deletion_protection,
         })
     });
+    let machines = listed.machines.iter().map(|machine| {
+        Some(model::MachineRestrictions {
+            namespace: Namespace::new(&machine.namespace).ok()?,
+            name: Name::new(&machine.name).ok()?,
+            ids: machine
+                .ids
+                .iter()
+                .map(|id| model_types::MachineId::parse(id))
+                .collect::<Option<_>>()?,
+            banned_until: machine.banned_until.map(|end| Time(end.0)),
+        })
+    });
     let revoked = listed.revoked_bootstrap_keys.iter().map(FromHex::from_hex);
     Some(model::ListedRestrictions {
         keys: keys.collect::<Option<_>>()?,
         policies: listed.policies.iter().map(parse_policy).collect::<Option<_>>()?,
+        machines: machines.collect::<Option<_>>()?,
         revoked_bootstrap_keys: revoked.collect::<Result<_, _>>().ok()?,
     })
 }

@@ -47,6 +47,7 @@ impl Client {
             all.restrictions = all.restrictions.zip(page.restrictions).map(|(mut first, more)| {
                 first.keys.extend(more.keys);
                 first.policies.extend(more.policies);
+                first.machines.extend(more.machines);
                 first.revoked_bootstrap_keys.extend(more.revoked_bootstrap_keys);
                 first
             });

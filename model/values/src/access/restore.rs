@@ -104,6 +104,8 @@ pub struct AccessTombstones {
 pub struct ListedRestrictions {
     pub keys: Vec<KeyRestrictions>,
     pub policies: Vec<ForbidPolicy>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<MachineRestrictions>,
     /// For each revoked bootstrap secret, the public key that is derived from it, in hexadecimal.
     pub revoked_bootstrap_keys: Vec<String>,
 }
@@ -115,6 +117,19 @@ pub struct KeyRestrictions {
     pub key_id: String,
     pub policy_only: bool,
     pub deletion_protection: bool,
+}
+
+/// What restricts the machines that have or had one name, so that a new machine with that name cannot
+/// escape it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct MachineRestrictions {
+    pub namespace: String,
+    pub name: String,
+    /// The ids that policies mention.
+    pub ids: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub banned_until: Option<Time>,
 }
 
 /// The `forbid` statements of a policy.

@@ -112,7 +112,14 @@ fn render_restrictions(listed: model::ListedRestrictions) -> values::access::Lis
         text: policy::Policy::parse(model_types::Scope::Cluster, policy.id, &policy.text)
             .forbids_text(),
     };
+    let machine = |machine: model::MachineRestrictions| values::access::MachineRestrictions {
+        namespace: machine.namespace.to_string(),
+        name: machine.name.to_string(),
+        ids: machine.ids.iter().map(ToString::to_string).collect(),
+        banned_until: machine.banned_until.map(render::time),
+    };
     values::access::ListedRestrictions {
+        machines: listed.machines.into_iter().map(machine).collect(),
         keys: listed.keys.into_iter().map(key).collect(),
         policies: listed.policies.into_iter().map(policy).collect(),
         revoked_bootstrap_keys: listed.revoked_bootstrap_keys.iter().map(hex::encode).collect(),
