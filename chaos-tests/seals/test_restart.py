@@ -182,6 +182,14 @@ def test_drain_waits_if_a_seal_is_added_to_the_token_in_use(site: Site, google: 
     assert "must join the cluster again" in drained.stderr
 
 
+def test_each_drain_checks_the_seal_again(site: Site, google: Google) -> None:
+    node = Node(site, "n1", google.seal()).start()
+    Cluster(node)
+    site.succeed("drain", *node.config, "--timeout", "60s")
+    google.fail(403)
+    site.fail("drain", *node.config, "--timeout", "2s")
+
+
 def test_a_jwt_that_nothing_replaces_is_reported(site: Site, google: Google) -> None:
     now = int(time.time())
 
@@ -200,6 +208,7 @@ def test_a_jwt_that_nothing_replaces_is_reported(site: Site, google: Google) -> 
     assert "nothing has replaced the JWT" in cluster.findings()["seal_credential"]["message"]
     assert "nothing has replaced the JWT" in cluster.run("status")
     assert node.probe_credential()["verdict"] == "weak"
+    assert "may not start again" in site.run("drain", *node.config, "--timeout", "60s").stderr
 
 
 def test_a_token_of_eks_pod_identity_is_refused_before_it_is_sent(site: Site, google: Google) -> None:

@@ -15,7 +15,7 @@ use wire::HsmKind;
 
 use crate::config::{Config, Token};
 pub(crate) use credential_renewal::{CredentialRenewal, probe_credential};
-pub(crate) use file_monitor::{FileMonitor, login_digest};
+pub(crate) use file_monitor::{AcceptedLogin, FileMonitor, login_digest};
 pub(crate) use file_watch::FileWatch;
 use pin::TokenPin;
 pub(crate) use seal_monitor::{SealMonitor, qualified_key};

@@ -22,6 +22,7 @@ use super::{
     socket,
 };
 use crate::logging::print_stderr;
+use crate::slot::AcceptedLogin;
 
 /// How long to wait for a server to open its socket. On first start it generates RSA keys, which
 /// takes seconds on a busy machine.
@@ -156,9 +157,9 @@ impl AdminClient {
         self.call(Method::POST, "/v1/reseal", &key).await
     }
 
-    /// Tells the server that its PKCS#11 token has accepted the login with this digest.
-    pub(crate) async fn accept_login(&self, digest: [u8; 32]) -> Result<(), AdminClientError> {
-        self.call(Method::POST, "/v1/accepted-login", &digest).await
+    /// Tells the server that its PKCS#11 token has accepted a login.
+    pub(crate) async fn accept_login(&self, login: &AcceptedLogin) -> Result<(), AdminClientError> {
+        self.call(Method::POST, "/v1/accepted-login", login).await
     }
 
     /// Makes the server retry the HSM login, and returns once the PIN is accepted.

@@ -21,7 +21,7 @@ use super::{
     DrainOptions, DrainResponse, Join, NextRecovery, NodeView, RecoveredToken, SignedRecovery,
 };
 use crate::logging;
-use crate::slot::{FileMonitor, SealMonitor};
+use crate::slot::{AcceptedLogin, FileMonitor, SealMonitor};
 
 /// The error for an `init` or `join` request to a node that is already a member.
 pub(crate) const ALREADY_MEMBER: &str = "this node belongs to a cluster already";
@@ -190,16 +190,21 @@ async fn drain(
             format!("the node could not start again: {problem}. Repair that, or pass --force");
         return Json(DrainResponse { may_go: false, why: Some(why) }).into_response();
     }
-    let response = send(&admin, AdminRequest::Drain).await.map(|response| DrainResponse {
-        why: response.why.or_else(|| problem.map(|problem| problem.to_string())),
-        ..response
-    });
+    let mut response = send(&admin, AdminRequest::Drain).await;
+    if let Ok(DrainResponse { may_go: true, why }) = &mut response {
+        let seal = admin.seal.as_ref().filter(|_| is_member);
+        let credential_warning = seal.and_then(|seal| seal.finish_drain());
+        *why = problem.map(|problem| problem.to_string()).or(credential_warning);
+    }
     respond(response)
 }
 
-async fn accept_login(State(admin): State<AdminState>, Json(digest): Json<[u8; 32]>) -> Json<()> {
+async fn accept_login(
+    State(admin): State<AdminState>,
+    Json(login): Json<AcceptedLogin>,
+) -> Json<()> {
     if let Some(files) = &admin.files {
-        files.accept_login(digest).await;
+        files.accept_login(login).await;
     }
     Json(())
 }

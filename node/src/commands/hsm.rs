@@ -106,7 +106,8 @@ async fn run_probe(config: &Config) -> Result<ProbeReport, String> {
     {
         // A running node cannot verify a changed PIN itself. There may be no such node.
         let admin = AdminClient::new(&config.data_dir);
-        drop(tokio::time::timeout(SERVER_TIMEOUT, admin.accept_login(digest)).await);
+        let login = slot::AcceptedLogin { digest, serial: report.serial.clone() };
+        drop(tokio::time::timeout(SERVER_TIMEOUT, admin.accept_login(&login)).await);
     }
     Ok(report)
 }

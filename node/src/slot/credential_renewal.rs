@@ -54,6 +54,7 @@ impl CredentialRenewal {
         let mut lease_end: Option<Instant> = None;
         let mut first_failure = None;
         let mut had_ended = false;
+        let mut last_used = FileWatch::new(seal.credential_file());
         loop {
             // A mistake in the file must not stop the renewals.
             let token = Config::read(&config_file).map(|config| config.hsm.token).ok();
@@ -62,6 +63,13 @@ impl CredentialRenewal {
             }
             let mut config = FileWatch::new([&*config_file]);
             let mut credential_file = FileWatch::new(seal.credential_file());
+            // The file can also change between two retries, which come sooner than a watch polls.
+            if std::mem::replace(&mut last_used, credential_file.clone())
+                .has_other_content(&credential_file)
+            {
+                (lease_end, first_failure) = (None, None);
+                self.validity_changed.notify_one();
+            }
 
             let started = Instant::now();
             let limit = request_timeout(lease_end.and_then(time_until));
@@ -96,10 +104,7 @@ impl CredentialRenewal {
                 () = self.requested.notified() => {}
                 // A new token may have a much shorter lease.
                 () = config.changed() => (lease_end, first_failure) = (None, None),
-                () = credential_file.changed() => {
-                    (lease_end, first_failure) = (None, None);
-                    self.validity_changed.notify_one();
-                }
+                () = credential_file.changed() => {}
             }
         }
     }

@@ -13,6 +13,7 @@ use hsm::{OpenError, PinSource, read_pin};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use secrecy::ExposeSecret;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -34,9 +35,9 @@ pub(crate) enum FileProblem {
     OtherNode,
     #[error("[hsm.seal] was added, but an existing token cannot be sealed")]
     NewSeal,
-    /// The chart seals a release in this way: each node starts with a new token, and joins again.
-    #[error("[hsm.seal] was added with a new `hsm.path`, so the node must join the cluster again")]
-    NewSealedToken,
+    /// The chart moves a release to a seal or an HSM in this way.
+    #[error("[hsm] names another token, so the node must join the cluster again")]
+    NewToken,
     /// The configured token does not open. `is_in_use` says whether the node is running with it.
     #[error("{}", describe(error))]
     Token { error: OpenError, is_in_use: bool },
@@ -53,6 +54,8 @@ pub(crate) enum FileProblem {
     NodeFile(#[from] DataDirError),
     #[error("`log.file`, {}, cannot be written", .0.display())]
     LogFile(PathBuf),
+    #[error("`audit.dir`, {}, cannot be created or written", .0.display())]
+    AuditFolder(PathBuf),
     #[error("{0} and {1} must listen on different ports")]
     SharedPort(&'static str, &'static str),
     #[error("it cannot listen on {0}: {1}")]
@@ -76,7 +79,8 @@ impl FileProblem {
             | Self::NodeFile(_)
             | Self::SharedPort(..) => true,
             Self::Config(_)
-            | Self::NewSealedToken
+            | Self::NewToken
+            | Self::AuditFolder(_)
             | Self::UnverifiedLogin
             | Self::LogFile(_)
             | Self::Listener(..)
@@ -94,21 +98,31 @@ fn describe(error: &OpenError) -> String {
     }
 }
 
+/// A login that a PKCS#11 token is known to accept.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct AcceptedLogin {
+    /// See [`login_digest`].
+    pub(crate) digest: [u8; 32],
+    /// The serial number of the token.
+    pub(crate) serial: String,
+}
+
 pub(crate) struct FileMonitor {
     started_with: Config,
     token_serial: String,
     /// The cluster's state format, or 0 until the node is a member.
     format: AtomicU16,
-    /// The [`login_digest`] that a PKCS#11 token is known to accept. The monitor never logs in,
-    /// because a wrong PIN on several nodes would lock a token that they share.
-    accepted_login: Mutex<Option<[u8; 32]>>,
+    /// The monitor never logs in to a PKCS#11 token, because a wrong PIN on several nodes would lock a token that they share.
+    accepted_login: Mutex<Option<AcceptedLogin>>,
     warnings: Warnings,
 }
 
 impl FileMonitor {
     /// Checks regularly until the process exits. Call this once the token is open.
     pub(crate) fn start(config: &Config, token_serial: String, warnings: Warnings) -> Arc<Self> {
-        let accepted_login = Mutex::new(login_digest(&config.hsm.token).unwrap_or_default());
+        let digest = login_digest(&config.hsm.token).unwrap_or_default();
+        let login = digest.map(|digest| AcceptedLogin { digest, serial: token_serial.clone() });
+        let accepted_login = Mutex::new(login);
         let monitor = Arc::new(Self {
             started_with: config.clone(),
             token_serial,
@@ -130,9 +144,9 @@ impl FileMonitor {
         self.format.store(format, Ordering::Relaxed);
     }
 
-    /// Records that `hsm probe` has logged in with the settings that have this [`login_digest`].
-    pub(crate) async fn accept_login(self: &Arc<Self>, digest: [u8; 32]) {
-        *self.accepted_login.lock().unwrap_or_else(PoisonError::into_inner) = Some(digest);
+    /// Records that `hsm probe` has logged in.
+    pub(crate) async fn accept_login(self: &Arc<Self>, login: AcceptedLogin) {
+        *self.accepted_login.lock().unwrap_or_else(PoisonError::into_inner) = Some(login);
         drop(self.check().await);
     }
 
@@ -163,56 +177,80 @@ impl FileMonitor {
             return Err(FileProblem::FormatMax(format));
         }
         data_dir::check_node_file(&new.data_dir, &new.name)?;
-        let unusable =
-            |error| FileProblem::Token { error, is_in_use: new.hsm.token == old.hsm.token };
-        match &new.hsm.token {
-            _ if old.hsm.token.seal_kind().is_some() => {}
-            Token::Sealed { path, .. } => {
-                let is_in_use =
-                    matches!(&old.hsm.token, Token::Embedded { path: used, .. } if used == path);
-                return Err(if is_in_use {
-                    FileProblem::NewSeal
-                } else {
-                    FileProblem::NewSealedToken
-                });
-            }
-            Token::Embedded { path, pin_file, own_pin_file } => {
-                let serial = pin::check_files(path, pin_file, own_pin_file.as_deref());
-                if serial.map_err(unusable)? != self.token_serial {
-                    return Err(FileProblem::OtherToken);
-                }
-            }
-            token @ Token::Pkcs11 { .. } => {
-                let digest = login_digest(token).map_err(unusable)?;
-                if digest != *self.accepted_login.lock().unwrap_or_else(PoisonError::into_inner) {
-                    return Err(FileProblem::UnverifiedLogin);
-                }
-            }
-        }
+        self.check_token(&new.hsm.token)?;
         check_listeners(old, &new)?;
         if let Some(file) = new.log.file.as_ref().filter(|file| !is_writable(file)) {
             return Err(FileProblem::LogFile(file.clone()));
         }
+        if let Some(folder) = new.audit.dir.as_ref().filter(|folder| !can_create_in(folder)) {
+            return Err(FileProblem::AuditFolder(folder.clone()));
+        }
         Ok(tls::check_files(&new)?)
+    }
+
+    fn check_token(&self, new: &Token) -> Result<(), FileProblem> {
+        match (&self.started_with.hsm.token, new) {
+            // The seal's monitor checks this token.
+            (Token::Sealed { .. }, Token::Sealed { .. }) => Ok(()),
+            (Token::Embedded { path: used, .. }, Token::Sealed { path, .. }) if used == path => {
+                Err(FileProblem::NewSeal)
+            }
+            (
+                Token::Embedded { path: used, pin_file: used_pin, own_pin_file: used_own },
+                Token::Embedded { path, pin_file, own_pin_file },
+            ) => {
+                let is_in_use = used == path
+                    && used_pin == pin_file
+                    && (own_pin_file.is_none() || used_own == own_pin_file);
+                let serial = pin::check_files(path, pin_file, own_pin_file.as_deref())
+                    .map_err(|error| FileProblem::Token { error, is_in_use })?;
+                if serial == self.token_serial { Ok(()) } else { Err(FileProblem::OtherToken) }
+            }
+            (old @ Token::Pkcs11 { .. }, Token::Pkcs11 { .. }) => {
+                let digest = login_digest(new)
+                    .map_err(|error| FileProblem::Token { error, is_in_use: old == new })?;
+                let accepted = self.accepted_login.lock().unwrap_or_else(PoisonError::into_inner);
+                match accepted.as_ref().filter(|login| Some(login.digest) == digest) {
+                    None => Err(FileProblem::UnverifiedLogin),
+                    Some(login) if login.serial != self.token_serial => Err(FileProblem::NewToken),
+                    Some(_) => Ok(()),
+                }
+            }
+            _ => Err(FileProblem::NewToken),
+        }
     }
 }
 
-/// Ignores a read-only file system, because the node's next systemd unit may make it writable.
 fn is_writable(file: &Path) -> bool {
     let existing = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
-    !file.is_dir() && matches!(access(existing, Access::WRITE_OK), Ok(()) | Err(Errno::ROFS))
+    !file.is_dir() && may_write(&existing)
 }
 
-/// Tries the ports that the node does not hold already.
+/// Whether the folder, or else the nearest one above it, can get new entries.
+fn can_create_in(folder: &Path) -> bool {
+    let existing = folder.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    existing.is_dir() && may_write(existing)
+}
+
+/// Ignores a read-only file system, because the node's next systemd unit may make it writable.
+fn may_write(path: &Path) -> bool {
+    matches!(access(path, Access::WRITE_OK), Ok(()) | Err(Errno::ROFS))
+}
+
+/// Tries to bind each address.
 fn check_listeners(old: &Config, new: &Config) -> Result<(), FileProblem> {
     if let Some([first, second]) = new.listeners_on_one_port() {
         return Err(FileProblem::SharedPort(first, second));
     }
     let held = old.listeners();
     for (_, address) in new.listeners() {
-        if held.iter().all(|(_, held)| held.port() != address.port()) {
-            bind_socket(address).map_err(|error| FileProblem::Listener(address, error))?;
-        }
+        let is_held = held.iter().any(|(_, held)| {
+            held.port() == address.port()
+                && (*held == address || held.ip().is_unspecified() || address.ip().is_unspecified())
+        });
+        // Any free port shows whether the host has the address.
+        let tried = if is_held { SocketAddr::new(address.ip(), 0) } else { address };
+        bind_socket(tried).map_err(|error| FileProblem::Listener(address, error))?;
     }
     Ok(())
 }
@@ -266,7 +304,10 @@ mod tests {
         fs::write(&pin, "4321").unwrap();
         assert!(!monitor.check().await.unwrap_err().is_certain());
         assert!(warnings.lines().concat().contains("hsm probe"));
-        monitor.accept_login(login_digest(&config.hsm.token).unwrap().unwrap()).await;
+        let digest = login_digest(&config.hsm.token).unwrap().unwrap();
+        monitor.accept_login(AcceptedLogin { digest, serial: "other".into() }).await;
+        assert!(matches!(monitor.check().await, Err(FileProblem::NewToken)));
+        monitor.accept_login(AcceptedLogin { digest, serial: String::new() }).await;
         assert!(warnings.lines().is_empty());
 
         fs::write(&file, text.replace("'a'", "'b'")).unwrap();
@@ -280,6 +321,8 @@ mod tests {
             (text.replace("127.0.0.1:3", &taken), "cannot listen", false),
             (format!("{text}\nlog.file = '/missing/folder/log'"), "`log.file`", false),
             (format!("{text}\nlog.file = '/'"), "`log.file`", false),
+            (format!("{text}\naudit.dir = '/dev/null/audit'"), "`audit.dir`", false),
+            (text.replace("127.0.0.1:2", "192.0.2.1:2"), "cannot listen", false),
         ] {
             fs::write(&file, changed).unwrap();
             let problem = monitor.check().await.unwrap_err();

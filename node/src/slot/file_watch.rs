@@ -12,6 +12,7 @@ use crate::config::{Config, Token};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Each file with the digest of its last known content, or `None` if it was unreadable.
+#[derive(Clone)]
 pub(crate) struct FileWatch(Vec<(PathBuf, Option<[u8; 32]>)>);
 
 impl FileWatch {
@@ -27,6 +28,12 @@ impl FileWatch {
             | Token::Pkcs11 { pin: PinSource::File(path), .. } => Some(path.as_path()),
             Token::Pkcs11 { pin: PinSource::Protected, .. } | Token::Sealed { .. } => None,
         })
+    }
+
+    /// Whether both watch one file, and have seen different contents of it.
+    pub(super) fn has_other_content(&self, other: &Self) -> bool {
+        let mut pairs = self.0.iter().zip(&other.0);
+        pairs.any(|((path, digest), (other_path, other))| path == other_path && digest != other)
     }
 
     /// Waits until the content of a file changes.

@@ -170,6 +170,15 @@ impl SealMonitor {
         timeout(DRAIN_WAIT_MAX, check).await.ok().and_then(Result::ok).unwrap_or_else(pending)
     }
 
+    /// Discards the result of a granted drain, so that the next one checks again. Returns the warning
+    /// about the seal's credential, which may end while the node is stopped.
+    pub(crate) fn finish_drain(&self) -> Option<String> {
+        if let Ok(mut last) = self.last_drain_check.try_lock() {
+            *last = None;
+        }
+        self.warnings.get(WarningKind::SealCredential)
+    }
+
     async fn ensure_restartable(&self) -> Result<(), SealCheckError> {
         let verified = async {
             let pin = self.pin.lock().await;

@@ -156,6 +156,10 @@ impl Warnings {
         }
     }
 
+    pub fn get(&self, kind: WarningKind) -> Option<String> {
+        lock(&self.0).get(kind.word()).cloned()
+    }
+
     /// Formats each active warning as one line.
     pub fn lines(&self) -> Vec<String> {
         lock(&self.0).iter().map(|(setting, reason)| format!("`{setting}`: {reason}")).collect()
