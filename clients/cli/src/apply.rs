@@ -58,7 +58,7 @@ pub struct Apply {
     /// Only show and validate the changes
     #[arg(long, conflicts_with_all = ["check", "yes"])]
     plan: bool,
-    /// Only show the differences, and exit with 2 if there are any
+    /// Only show the differences, and exit with 2 if there are any. Add --prune to find undeclared access too
     #[arg(long, conflicts_with = "yes")]
     check: bool,
     /// Make the changes without asking

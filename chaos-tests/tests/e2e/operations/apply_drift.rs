@@ -71,7 +71,8 @@ async fn a_check_finds_all_access_that_is_added_by_hand() {
     fixture.write("config/jwks.json", keys.to_string());
     fixture.admin("strongroom apply -f config --yes", 0).await;
     let check = "strongroom apply -f config --check --prune";
-    fixture.admin(check, 0).await;
+    let printed = fixture.admin(check, 0).await;
+    assert!(printed.contains("in which nothing was compared: default"), "{printed}");
 
     let changes = GIVING.iter().map(|script| (*script, None));
     let changes = changes.chain(SHOWN.iter().map(|(script, shown)| (*script, Some(*shown))));

@@ -15,6 +15,9 @@ use super::plan::{Plan, PlanInput};
 use super::read::{self, CONCURRENT_REQUESTS};
 use super::state::ClusterState;
 use crate::CliError;
+use crate::display::output::count;
+
+const NAMESPACES_NAMED_MAX: usize = 20;
 
 /// Reports the policies and profiles of the keys and CAs that the files lack, in the namespaces where pruning covers
 /// their kind. Pruning keeps them, but they give access like any other.
@@ -108,6 +111,15 @@ pub(super) async fn notes(
     }
     for cas in configuration.claims.iter().filter(|claim| claim.kind == Kind::Ca) {
         note_if_uncovered(Kind::Profile, cas.home());
+    }
+    let all_namespaces = Collection::new(Kind::Namespace, None);
+    let stored = state.in_collection(&all_namespaces).map(|(id, _)| id.name.as_str());
+    let others: Vec<_> = stored.filter(|name| !namespaces.contains(name)).collect();
+    if is_covered(&all_namespaces) && !others.is_empty() {
+        let named = others[..others.len().min(NAMESPACES_NAMED_MAX)].join(", ");
+        let rest = if others.len() > NAMESPACES_NAMED_MAX { ", ..." } else { "" };
+        let total = count(others.len() as u64, "namespace");
+        notes.push(format!("the files lack {total}, in which nothing was compared: {named}{rest}"));
     }
 
     let mut cluster =

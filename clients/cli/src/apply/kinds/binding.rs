@@ -48,7 +48,11 @@ fn reason_to_keep(Undeclared { input, id, stored, .. }: Undeclared<'_>) -> Optio
     let subject = stored.text("subject");
     let machines = references::named_objects(&id.collection, &stored.fields);
     if subject.starts_with("token:") {
-        Some("it is a token's role")
+        Some(if is_part_of_token(stored) {
+            "it is a token's role"
+        } else {
+            "files cannot declare the roles of a token"
+        })
     } else if input.caller.bindings.iter().any(|own| own.id == stored.text("id")) {
         Some(OWN_ACCESS)
     } else if subject.starts_with("machine:") && machines.is_empty() {

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+use wire::Span;
+
 use super::{Change, Plan, PlanInput, Step, StepAction};
 use crate::apply::configuration::Configuration;
 use crate::apply::fields::{self, Fields};
@@ -83,12 +86,19 @@ pub(in crate::apply) fn unmanaged_access(
 ) -> Vec<String> {
     let resource = kind.resource();
     let unmanaged = stored.fields.iter().filter(|(path, value)| {
-        let is_default = fields::is_empty(value)
-            || resource
-                .rules(path)
-                .any(|rule| matches!(rule, Rule::DefaultsTo(text) if *value == text));
+        let default = resource.rules(path).find_map(|rule| match rule {
+            Rule::DefaultsTo(text) => Some(text),
+            _ => None,
+        });
+        let is_default = default.map_or(fields::is_empty(value), |text| is_value(value, text));
         resource.has(path, Rule::Access) && !is_default && !wanted.contains_key(*path)
     });
     let unmanaged = unmanaged.filter(|_| kind != Kind::Policy || (resource.gives_access)(stored));
     unmanaged.map(|(path, value)| format!("`{path}` = {value}")).collect()
+}
+
+/// Whether `text` is a way to write this text, duration or flag.
+fn is_value(value: &Value, text: &str) -> bool {
+    let own = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    own == text || text.parse::<Span>().is_ok_and(|span| own.parse::<Span>() == Ok(span))
 }

@@ -125,6 +125,12 @@ fn an_omitted_field_that_gives_access_is_drift() {
 
     for (field, value, drift) in [
         ("groups", json!({"claim": "roles"}), 1),
+        ("ca_pem", json!("other"), 1),
+        ("max_age", json!("1d"), 1),
+        ("max_age", json!("1h"), 0),
+        ("stale_for", json!("1d"), 0),
+        ("options", json!({"require_verified_email": false}), 1),
+        ("options", json!({"require_verified_email": true}), 0),
         ("audiences", json!(["other"]), 1),
         ("url", json!("https://other.example"), 1),
         ("subject", json!({"type": "user", "claim": "email"}), 1),
