@@ -42,7 +42,8 @@ class Device:
     def labels(self) -> list[str]:
         """Lists the stored objects with OpenSC."""
         login = ["--token-label", self.label, "--login", "--pin", PIN]
-        listed = self.run("pkcs11-tool", "--module", self.module, *login, "--list-objects")
+        # The simulated CloudHSM has no read-only sessions.
+        listed = self.run("pkcs11-tool", "--module", self.module, "--session-rw", *login, "--list-objects")
         lines = [line.partition("label:") for line in listed.splitlines()]
         return sorted(label.strip(" '") for _, found, label in lines if found)
 
