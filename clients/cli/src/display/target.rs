@@ -89,8 +89,16 @@ impl OutputTarget {
             let target = Self::open_with(name, 0o600, OverwritePolicy::KeepingAccess)?;
             if let FinishStep::Rename(_) = target.end {
                 let file = target.writer.get_ref();
-                fchown(file, Some(old.uid()), Some(old.gid())).map_err(|error| {
-                    io::Error::new(error.kind(), format!("its owner cannot be kept: {error}"))
+                let mut owned = fchown(file, Some(old.uid()), Some(old.gid()));
+                // A group without permissions does not have to be kept.
+                if old.mode() & 0o070 == 0 {
+                    owned = owned.or_else(|_| fchown(file, Some(old.uid()), None));
+                }
+                owned.map_err(|error| {
+                    io::Error::new(
+                        error.kind(),
+                        format!("its owner and group cannot be kept: {error}"),
+                    )
                 })?;
                 file.set_permissions(old.permissions())?;
                 copy_acl(name, file)?;
