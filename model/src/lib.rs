@@ -50,7 +50,7 @@ pub use joins::*;
 pub use kek::*;
 pub use keys::*;
 pub use kits::*;
-pub use lifetimes::{CredentialLifetime, LifetimeKind, LifetimePage};
+pub use lifetimes::{CredentialLifetime, EXPIRY_NOTICE_MAX, LifetimeKind, LifetimePage};
 pub use machine::*;
 pub use members::*;
 pub use namespaces::*;

@@ -11,7 +11,7 @@ use crate::{AccessKey, ClientCertificate, MachineSecret, Principal, Token, view}
 const SHORT_LIFETIME_MAX: Span = Span::from_hours(24);
 /// The longest time for which a credential is reported before its expiry, and is kept and reported after
 /// it. This also decides when a record is deleted, so a new value needs a new state format.
-const NOTICE_MAX: Span = Span::from_hours(30 * 24);
+pub const EXPIRY_NOTICE_MAX: Span = Span::from_hours(30 * 24);
 const PAGE_SIZE: usize = 256;
 
 /// The kinds of credential that can have a long lifetime.
@@ -127,16 +127,16 @@ impl CredentialLifetime {
 
     /// Whether the credential has expired, but so recently that an application may still need it.
     pub fn has_expired_recently(&self, now: Time) -> bool {
-        self.expires_at.is_some_and(|end| end <= now && now < end.plus(NOTICE_MAX))
+        self.expires_at.is_some_and(|end| end <= now && now < end.plus(EXPIRY_NOTICE_MAX))
     }
 
     /// Whether the credential is long-lived, and so near its end that it should be renewed.
     pub fn expires_soon(&self, now: Time) -> bool {
         let notice = match self.kind {
             // The state has only the time of a certificate's registration, which can be late in its life.
-            LifetimeKind::ClientCertificate => NOTICE_MAX,
+            LifetimeKind::ClientCertificate => EXPIRY_NOTICE_MAX,
             LifetimeKind::Token | LifetimeKind::MachineSecret | LifetimeKind::AccessKey => {
-                NOTICE_MAX.min(Span(self.ttl.0 / 4))
+                EXPIRY_NOTICE_MAX.min(Span(self.ttl.0 / 4))
             }
         };
         self.ttl > SHORT_LIFETIME_MAX && self.expires_at.is_some_and(|end| end <= now.plus(notice))
@@ -205,7 +205,7 @@ pub(crate) fn retained_until(
         }
         Some(_) | None => None,
     };
-    Ok(credential.and_then(|found| Some(found.expires_at?.plus(found.ttl.min(NOTICE_MAX)))))
+    Ok(credential.and_then(|found| Some(found.expires_at?.plus(found.ttl.min(EXPIRY_NOTICE_MAX)))))
 }
 
 fn lifetime(created_at: Time, expires_at: Option<Time>) -> Span {

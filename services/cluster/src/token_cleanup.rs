@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use model::{Records, Reject, RevokeJoinToken, RevokeToken, StateReadError, view};
+use model::{
+    EXPIRY_NOTICE_MAX, Records, Reject, RevokeJoinToken, RevokeToken, StateReadError, Token, view,
+};
 use model_types::{Span, Time, TokenId};
 use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
 
 use crate::handles::Handles;
 
-/// How long an expired token remains visible in listings.
-const EXPIRED_RETENTION: Span = Span(7 * 24 * 60 * 60 * 1000);
+/// The shortest time for which an expired token remains visible in listings.
+const RETENTION_MIN: Span = Span(7 * 24 * 60 * 60 * 1000);
 const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of tokens of each kind deleted in one sweep.
@@ -61,9 +63,18 @@ impl TokenSweeper {
 /// period.
 fn find_expired(records: &dyn Records) -> Result<(Vec<TokenId>, Vec<TokenId>), StateReadError> {
     let now = view::now(records)?;
-    let is_over = |expires_at: Time| expires_at.plus(EXPIRED_RETENTION) <= now;
+    let is_over = |expires_at: Time| expires_at.plus(RETENTION_MIN) <= now;
+    // `doctor` reports a long-lived token after its expiry, which it can do only while the token is stored.
+    let is_reported = |token: &Token, expires_at: Time| {
+        let lifetime = Span(expires_at.0.saturating_sub(token.created_at.0));
+        now < expires_at.plus(lifetime.min(EXPIRY_NOTICE_MAX))
+    };
     let tokens = view::tokens(records)?.into_iter();
-    let tokens = tokens.filter(|token| token.expires_at.is_some_and(is_over)).map(|token| token.id);
+    let tokens = tokens
+        .filter(|token| {
+            token.expires_at.is_some_and(|end| is_over(end) && !is_reported(token, end))
+        })
+        .map(|token| token.id);
     let join_tokens = view::join_tokens(records)?.into_iter();
     let join_tokens = join_tokens.filter(|token| is_over(token.expires_at)).map(|token| token.id);
     Ok((tokens.take(MAX_PER_SWEEP).collect(), join_tokens.take(MAX_PER_SWEEP).collect()))

@@ -46,3 +46,30 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_lived_token_is_kept_for_30_days_after_it_expires() {
+    let cluster = TestCluster::single_node().await;
+    let node = cluster.leader();
+    let create = async |number: u8| {
+        let new = CreateToken {
+            id: TokenId([number; 16]),
+            name: "application".to_owned(),
+            digest: [number; 32],
+            roles: BTreeSet::new(),
+            ttl: Some(Span::from_hours(90 * 24)),
+        };
+        let deadline = Instant::now() + Duration::from_secs(5);
+        node.handles.system.commit(UncheckedChange(new), deadline).await.unwrap();
+    };
+    create(0).await;
+    for (day, is_kept) in [(119, true), (121, false)] {
+        node.clock.0.store(day * DAY, Ordering::Relaxed);
+        // Commit a change to advance the replicated clock.
+        create(day.try_into().unwrap()).await;
+        TokenSweeper::new(node.handles.clone()).sweep().await.unwrap();
+        let token = node.replica().read(|view| view::token(view, TokenId([0; 16]))).unwrap();
+        assert_eq!(token.is_some(), is_kept, "after {day} days");
+    }
+    cluster.stop().await;
+}
