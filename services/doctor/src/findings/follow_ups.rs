@@ -10,7 +10,7 @@ pub(super) fn damaged_versions(facts: &Facts) -> Option<Finding> {
     let count = usize::try_from(facts.follow_ups.damaged_versions).unwrap_or(usize::MAX);
     let message = format!(
         "An earlier KEK cannot retire, because {} under it cannot be opened. Find them in the \
-         leader's log, and destroy them to let it retire.",
+         leader's log. Return them from a backup with `strongroom key recover`, or destroy them.",
         counted(count, "key version")
     );
     (count > 0).then(|| serious("damaged_keys", &message, STATUS))
