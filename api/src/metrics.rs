@@ -10,9 +10,11 @@ use wire::Code;
 telemetry::metrics! {
     /// Requests that callers made to this node. `route` is the path pattern of the route, or `unmatched`.
     REQUESTS: DynamicVec<Counter> = "strongroom_http_requests_total" by ["route", "method", "status"];
-    /// The time from the head of a request to its answer, including the wait for a leader and forwarding.
+    /// The time from receiving a request's headers to sending the response, including the wait for
+    /// a leader and forwarding.
     REQUEST_SECONDS: DynamicVec<Histogram> = "strongroom_http_request_seconds" by ["route"] in buckets::REQUESTS;
-    /// Requests that this node answered with a problem. `docs/reference/problems.md` describes the codes.
+    /// Requests to which this node responded with an error. `docs/reference/problems.md` describes
+    /// the error codes.
     PROBLEMS: StaticVec<ProblemCode, Counter> = "strongroom_http_problems_total";
 }
 

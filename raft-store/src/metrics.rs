@@ -42,16 +42,17 @@ telemetry::metrics! {
     /// Raft messages from other members that were rejected as invalid.
     INVALID_MESSAGES: Counter = "strongroom_raft_incredible_messages_total";
 
-    /// Syncs of the log to disk.
+    /// The number of times that this node synced its Raft log to disk.
     WAL_SYNCS: Counter = "strongroom_wal_syncs_total";
     /// The duration of an fsync of the Raft log. Every write waits for one on a majority of nodes.
     WAL_SYNC_SECONDS: Histogram = "strongroom_wal_sync_seconds" in buckets::CALLS;
 
-    /// The size of the records in the state.
+    /// The total size of the records in the replicated state.
     STATE_BYTES: Gauge = "strongroom_state_bytes";
     /// The size of sled's files, which hold the changes since the newest snapshot.
     STATE_SLED_BYTES: Gauge = "strongroom_state_sled_bytes";
-    /// Times that a new snapshot became the base of the state, which empties sled.
+    /// The number of times that the node switched to a newer snapshot as the base of its state, and
+    /// emptied sled.
     STATE_REBASES: Counter = "strongroom_state_rebases_total";
     /// The index of the last log entry whose effects are synced to disk. The log is not purged
     /// beyond it.
@@ -71,7 +72,7 @@ telemetry::metrics! {
     SNAPSHOT_INSTALLS: Counter = "strongroom_snapshot_installs_total";
     /// Snapshots dropped because the disk was full.
     SNAPSHOT_ABORTS: Counter = "strongroom_snapshot_given_up_total";
-    /// Damaged snapshots on this disk, which were moved to the quarantine.
+    /// Damaged snapshots that this node found on its disk and quarantined.
     SNAPSHOT_DAMAGED: Counter = "strongroom_snapshot_damaged_total";
 
     /// Free space on the disk of `data_dir`, minus the estimated writes since the last measurement.

@@ -50,9 +50,9 @@ telemetry::metrics! {
     /// HSM calls by outcome: `ok`, `integrity`, `no_such_kek`, `bad_share`, `bad_recipient`,
     /// `no_identity`, `refused`, `busy`, `deadline`, `device`, `mismatch`, `closed`.
     OPERATIONS: StaticVec<(Operation, Outcome), Counter> = "strongroom_hsm_operations_total";
-    /// Wrong results of this node's token. Each was discarded.
+    /// Wrong results that this node's HSM returned. The node discarded each of them.
     MISMATCHES: Counter = "strongroom_hsm_mismatches_total";
-    /// The duration of calls to the slot, including the wait in the queue.
+    /// The duration of HSM calls, including the wait in the queue.
     OPERATION_SECONDS: StaticVec<Operation, Histogram> = "strongroom_hsm_operation_seconds" in buckets::CALLS;
     /// The number of HSM worker threads, each with its own session.
     WORKERS: Gauge = "strongroom_hsm_workers";

@@ -10,15 +10,15 @@ use rustix::process::{Resource, getrlimit};
 use telemetry::{Gauge, Seconds};
 
 telemetry::metrics! {
-    /// Processor time that the process used.
+    /// The CPU time that the process has used.
     CPU_SECONDS: Seconds = "process_cpu_seconds_total";
     /// When the process started, in Unix time.
     START_TIME: Gauge = "process_start_time_seconds";
-    /// Threads of the process.
+    /// The number of threads in the process.
     THREADS: Gauge = "process_threads";
-    /// Memory of the process that is in RAM.
+    /// The resident memory of the process.
     RESIDENT_MEMORY: Gauge = "process_resident_memory_bytes";
-    /// Address space of the process.
+    /// The size of the process's virtual address space.
     VIRTUAL_MEMORY: Gauge = "process_virtual_memory_bytes";
     /// Open file descriptors, including connections.
     OPEN_FDS: Gauge = "process_open_fds";

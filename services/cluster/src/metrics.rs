@@ -16,22 +16,23 @@ telemetry::metrics! {
     /// The number of additional zone failures that the cluster can tolerate. Reported only by the
     /// leader.
     SURVIVES_ZONES: DynamicVec<Gauge> = "strongroom_survives_zones";
-    /// The number of nodes that vote. Only on the leader.
+    /// The number of nodes that vote. Reported only by the leader.
     VOTERS: DynamicVec<Gauge> = "strongroom_voters";
-    /// 1 for a node that answers the leader, 0 for one that does not. Only on the leader.
+    /// 1 if the node responds to the leader, otherwise 0. Reported only by the leader.
     MEMBER_UP: DynamicVec<Gauge> = "strongroom_member_up" by ["node"];
-    /// Committed log entries that a node lacks. Only on the leader.
+    /// The number of committed log entries that a node has not stored yet. Reported only by the
+    /// leader.
     MEMBER_LAG: DynamicVec<Gauge> = "strongroom_member_lag_entries" by ["node"];
-    /// The age of the oldest acknowledged change that a standby may lack, which is the possible data
-    /// loss. Only on the leader.
+    /// The age of the oldest acknowledged change that a standby may lack, which is the possible
+    /// data loss. Reported only by the leader.
     STANDBY_BEHIND: DynamicVec<Gauge> = "strongroom_standby_behind_seconds" by ["node"];
     /// The minimum round-trip time to a node over the last 30 seconds. Reported only by the leader.
     MEMBER_ROUND_TRIP: DynamicVec<Gauge> = "strongroom_member_round_trip_seconds" by ["node"];
     /// 1 while this node has a non-fatal problem with the setting, otherwise 0.
     WARNINGS: StaticVec<WarningKind, Gauge> = "strongroom_warnings";
-    /// 1 on a leader that cannot use its HSM slot.
+    /// 1 if this node is the leader and cannot use its HSM slot, otherwise 0.
     CARETAKER: Gauge = "strongroom_caretaker";
-    /// 1 on an arbiter, otherwise 0.
+    /// 1 if this node is an arbiter, otherwise 0.
     ARBITER: Gauge = "strongroom_arbiter";
     /// How often this arbiter had to lead until another voter had caught up.
     ARBITER_TERMS: Counter = "strongroom_arbiter_terms_total";

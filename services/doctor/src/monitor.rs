@@ -10,27 +10,29 @@ use telemetry::{DynamicVec, Gauge};
 use crate::Doctor;
 
 telemetry::metrics! {
-    /// Recovery kits that can recover the active KEK. Only on the leader.
+    /// Recovery kits that can recover the active KEK. Reported only by the leader.
     RECOVERY_KITS: DynamicVec<Gauge> = "strongroom_recovery_kits";
-    /// Long-lived credentials and client certificates that expire soon or expired recently, and have no
-    /// replacement. Only on the leader.
+    /// Long-lived credentials and client certificates that expire soon or expired recently, and
+    /// have no replacement. Reported only by the leader.
     CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
-    /// Keys that were used in the last 30 days and expire within 30 days. Only on the leader.
-    KEYS_EXPIRING: DynamicVec<Gauge> = "strongroom_keys_expiring";
-    /// Keys and versions that wait for their destruction, and on which a call failed in the last 8
-    /// days. Only on the leader.
-    KEYS_BLOCKED: DynamicVec<Gauge> = "strongroom_keys_with_blocked_use";
-    /// Raw keys whose primary version has encrypted half of the 2^32 messages that GCM allows. Only
-    /// on the leader.
-    KEYS_NEAR_LIMIT: DynamicVec<Gauge> = "strongroom_keys_near_message_limit";
-    /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
-    CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
-    /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Only on the
+    /// Keys that were used in the last 30 days and expire within 30 days. Reported only by the
     /// leader.
+    KEYS_EXPIRING: DynamicVec<Gauge> = "strongroom_keys_expiring";
+    /// Keys and key versions that are scheduled for destruction, and for which a request failed in
+    /// the last 8 days. Reported only by the leader.
+    KEYS_BLOCKED: DynamicVec<Gauge> = "strongroom_keys_with_blocked_use";
+    /// Raw keys whose primary version has encrypted half of the 2^32 messages that GCM allows.
+    /// Reported only by the leader.
+    KEYS_NEAR_LIMIT: DynamicVec<Gauge> = "strongroom_keys_near_message_limit";
+    /// Enabled CAs whose certificate has expired, or expires within 90 days. Reported only by the
+    /// leader.
+    CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
+    /// Revocation lists of enabled CA keys that have expired, or expire within ten hours. Reported
+    /// only by the leader.
     CRLS_EXPIRING: DynamicVec<Gauge> = "strongroom_crls_expiring";
-    /// Requests that need more approvals. Only on the leader.
+    /// Requests that need more approvals. Reported only by the leader.
     APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
-    /// The age of the oldest request that needs more approvals, or 0. Only on the leader.
+    /// The age of the oldest request that needs more approvals, or 0. Reported only by the leader.
     APPROVALS_OLDEST: DynamicVec<Gauge> = "strongroom_approvals_oldest_age_seconds";
 }
 

@@ -8,6 +8,7 @@ telemetry::metrics! {
     /// Signatures that this node has obtained for linked keys, by `outcome`: `local`, `relayed` through
     /// another member, or `failed`.
     SIGNATURES: DynamicVec<Counter> = "strongroom_linked_signatures_total" by ["outcome"];
-    /// Signatures from a token that the linked public key did not verify. None of them was released.
+    /// Signatures from a signing token that failed verification with the linked key's public key.
+    /// None was returned to a caller.
     WRONG_SIGNATURES: Counter = "strongroom_linked_wrong_signatures_total";
 }
