@@ -8,6 +8,7 @@ mod maintenance;
 mod network;
 mod process;
 mod signing_token;
+mod wrong_results;
 
 use std::time::Duration;
 
@@ -118,6 +119,7 @@ impl<'a> Injection<'a> {
             FaultKind::ClockJump { seconds } => self.shift_clocks(seconds).await?,
             FaultKind::HsmOutage {} => self.impair_hsms(&format!("fail={DEVICE_ERROR}")).await,
             FaultKind::SlowHsm { delay } => self.impair_hsms(&format!("slow={}", delay.0)).await,
+            FaultKind::WrongHsmResults { frequency } => self.corrupt_hsm_results(frequency).await,
             FaultKind::HsmLoss {} => self.replace_hsm().await?,
             FaultKind::SigningTokenOutage {} => self.take_signing_token().await?,
             FaultKind::SlowBucket { delay } => {

@@ -99,6 +99,9 @@ pub enum FaultKind {
     SlowHsm {
         delay: Span,
     },
+    WrongHsmResults {
+        frequency: Frequency,
+    },
     HsmLoss {},
     SigningTokenOutage {},
     SlowBucket {
@@ -174,6 +177,16 @@ pub enum Damage {
     Delete,
     /// The files are replaced with an older copy.
     Rollback,
+}
+
+/// How often an HSM returns a wrong result.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub enum Frequency {
+    /// Up to two results of any kind are wrong each second.
+    Occasional,
+    /// Every result of an encryption or a decryption is wrong.
+    Always,
 }
 
 /// How the cluster must react to one fault. The fault lasts until the reactions have been seen.
@@ -255,6 +268,7 @@ impl FaultKind {
             Self::ClockJump { .. } => ("clock_jump", Clock),
             Self::HsmOutage {} => ("hsm_outage", Hsm),
             Self::SlowHsm { .. } => ("slow_hsm", Hsm),
+            Self::WrongHsmResults { .. } => ("wrong_hsm_results", Hsm),
             Self::HsmLoss {} => ("hsm_loss", Hsm),
             Self::SigningTokenOutage {} => ("signing_token_outage", Hsm),
             Self::SlowBucket { .. } => ("slow_bucket", Bucket),
@@ -291,6 +305,7 @@ impl FaultKind {
             Self::Corruption { damage, files, .. } => {
                 format!("{}: {}", words(files), words(damage))
             }
+            Self::WrongHsmResults { frequency } => words(frequency),
             Self::ClockJump { seconds } => format!("{seconds:+} s"),
             _ => return name,
         };
