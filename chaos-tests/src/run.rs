@@ -67,7 +67,7 @@ pub struct RunOptions {
 pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report, RunError> {
     let RunOptions { scenario, seed, .. } = options;
     let version = program::run(Command::new(&options.binary).arg("--version"))?.trim().to_owned();
-    eprintln!("Starting {} of {version}", units::count_of(scenario.cluster.members(), "node"));
+    eprintln!("Testing {version} on {}", units::count_of(scenario.cluster.members(), "node"));
     let canaries = Canaries::generate();
     let cluster = Cluster::start(options, Some(canaries.clone())).await?;
     canaries.import(&cluster.client).await.map_err(|error| RunError::Start(error.to_string()))?;

@@ -35,7 +35,11 @@ impl Injection<'_> {
         let count = units::count_of(functions.len(), "wrong result");
         functions.sort_unstable();
         functions.dedup();
-        self.observe(format!("{count} {functions:?}"));
+        self.observe(if functions.is_empty() {
+            count
+        } else {
+            format!("{count} of {}", functions.join(", "))
+        });
     }
 }
 
