@@ -37,6 +37,8 @@ pub(super) struct TreeReplay {
     /// The index of the oldest audit record that the cluster still stores, as derived from the
     /// exported records of prune and restore operations.
     pub(super) minimum: u64,
+    /// The number of placeholders for records that a restore could not recover.
+    pub(super) lost: u64,
     /// The indexes of the audit records whose outcome the export shows as `unknown`, meaning that
     /// the caller may not have received the result. Each needs a later record as evidence;
     /// `marked_unknown` collects the indexes that have one, and the two sets must match.
@@ -83,6 +85,7 @@ impl TreeReplay {
             log_key,
             members,
             minimum,
+            lost: 0,
             unknown,
             marked_unknown,
             tiled,
@@ -136,6 +139,7 @@ impl TreeReplay {
             self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
         }
         self.minimum = self.minimum.max(minimum_after(&leaf).unwrap_or(0));
+        self.lost += u64::from(leaf.action == "lost");
         self.marked_unknown.extend(leaf.undelivered_leaves());
         self.tiled.clear();
         self.tree.push_with_callback(bytes, |subtree, hash| {

@@ -53,18 +53,24 @@ struct VerificationReport {
     size: u64,
     /// The oldest leaf index that the cluster retains, according to the exported records.
     minimum: u64,
+    /// How many of the leaves are placeholders for records that a restore could not recover.
+    lost: u64,
     signed_by: Vec<String>,
 }
 
 impl VerificationReport {
     fn extent(&self) -> String {
-        let Self { from, to, size, minimum, .. } = self;
-        if to + 1 < *size || from > minimum {
+        let Self { from, to, size, minimum, lost, .. } = self;
+        let range = if to + 1 < *size || from > minimum {
             format!("leaves {from} to {to}: only a part of {size}")
         } else if *from > 0 {
             format!("leaves {from} to {to}: all of {size} that are not recorded as pruned")
         } else {
             format!("leaves {from} to {to}: all of {size}")
+        };
+        match lost {
+            0 => range,
+            _ => format!("{range}, but a restore lost the content of {lost} of them"),
         }
     }
 }
@@ -127,6 +133,7 @@ impl Verify {
             to: header.end - 1,
             size: checkpoint.size,
             minimum: replay.minimum,
+            lost: replay.lost,
             signed_by,
         };
         global.show(&verified, |it| {

@@ -185,7 +185,8 @@ async fn an_archive_that_ends_before_the_state_is_imported_with_placeholders() {
     assert!(output.contains(&format!("so the records {} to", archived(&archive))), "{output}");
     cluster.restart(0).await;
     assert_has(&cluster, &expected).await;
-    run_cli(&cluster, "audit verify all --checkpoint earlier", 0);
+    let verified = run_cli(&cluster, "audit verify all --checkpoint earlier", 0);
+    assert!(verified.contains("but a restore lost the content of"), "{verified}");
     assert!(run_cli(&cluster, &format!("audit show {unarchived}"), 0).contains("not_archived"));
     let search = run_cli(&cluster, "audit search --key late", 0);
     assert!(search.contains("may be incomplete"), "{search}");
