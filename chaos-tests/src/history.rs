@@ -13,6 +13,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub use self::json_lines::{HistoryError, LineError};
 
@@ -270,6 +272,7 @@ pub struct Recorder {
 struct RecorderState {
     history: History,
     counts: OperationCounts,
+    in_flight: TaskTracker,
 }
 
 impl Default for Recorder {
@@ -281,6 +284,18 @@ impl Default for Recorder {
 impl Recorder {
     pub fn now(&self) -> Nanos {
         u64::try_from(self.start.elapsed().as_nanos()).expect("a run is shorter than 584 years")
+    }
+
+    /// Marks an operation as in flight until the returned token is dropped.
+    pub fn track_operation(&self) -> TaskTrackerToken {
+        self.state().in_flight.token()
+    }
+
+    /// Waits for the operations that are in flight now, but not for those that begin later.
+    pub async fn await_current_operations(&self) {
+        let current = std::mem::take(&mut self.state().in_flight);
+        current.close();
+        current.wait().await;
     }
 
     pub fn record(&self, operation: Operation) {
@@ -322,5 +337,25 @@ impl History {
             keys.entry(&operation.key).or_default().push(operation);
         }
         keys
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn only_operations_that_began_earlier_are_awaited() {
+        let recorder = Recorder::default();
+        let mut context = Context::from_waker(Waker::noop());
+        let earlier = recorder.track_operation();
+        let mut wait = pin!(recorder.await_current_operations());
+        assert!(wait.as_mut().poll(&mut context).is_pending());
+        let _later = recorder.track_operation();
+        drop(earlier);
+        assert!(wait.poll(&mut context).is_ready());
     }
 }

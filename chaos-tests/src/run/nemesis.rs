@@ -89,7 +89,7 @@ async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), Run
         let change = PlannedChange { during: record.started..record.ended, stopped_node };
         run.observations().planned_changes.push(change);
         // Requests that began during the change must finish before another fault can hit them.
-        sleep(SETTLE_TIME / 4).await;
+        run.recorder.await_current_operations().await;
     }
     Ok(())
 }

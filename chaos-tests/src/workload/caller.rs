@@ -149,6 +149,7 @@ impl Caller {
         command: &Command,
         credential: &Credential,
     ) -> Reply {
+        let _in_flight = self.recorder.track_operation();
         let called = self.recorder.now();
         let reply = rest::send(&self.nodes[node], command, credential, None).await;
         let completion = Completion { reply, node, attempts: 1, last_error: None };
@@ -163,6 +164,7 @@ impl Caller {
         command: &Command,
         credential: &Credential,
     ) -> Completion {
+        let _in_flight = self.recorder.track_operation();
         let called = self.recorder.now();
         let action = command.action();
         let idempotency_key =
