@@ -14,6 +14,9 @@ use crate::dev_cluster::Signal;
 
 /// Long enough to outlast the outages that overlapping faults cause.
 const CHANGE_TIMEOUT: Duration = Duration::from_mins(2);
+/// A new member votes only after every key version is rewrapped. Late in the soak there are tens of
+/// thousands, and other faults interrupt the rewrap.
+pub(super) const PROMOTION_TIMEOUT: Duration = Duration::from_mins(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl RunState {
@@ -55,7 +58,7 @@ impl RunState {
             self.cluster.start_node(node)?;
             sleep(RETRY_DELAY).await;
             match timeout(CHANGE_TIMEOUT, self.cluster.join(node, flags)).await {
-                Ok(Ok(())) => return self.cluster.await_serving(node, CHANGE_TIMEOUT).await,
+                Ok(Ok(())) => return self.cluster.await_serving(node, PROMOTION_TIMEOUT).await,
                 Ok(Err(error)) => poller.retry(error).await?,
                 Err(_) => poller.retry("`strongroom join` does not finish").await?,
             }

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::RunError;
 use super::claims::{Claim, Resource};
 use super::faults::Injection;
+use super::membership::PROMOTION_TIMEOUT;
 use super::poller::Poller;
 use super::state::RunState;
 use crate::checks::planned::PlannedChange;
@@ -18,8 +19,9 @@ use crate::scenario::fault::FaultKind;
 use crate::scenario::schedule::ScheduledFault;
 use crate::scenario::target::Target;
 
-/// How long a fault waits for a leader, and for other faults to release its targets.
-const START_TIMEOUT: Duration = Duration::from_mins(3);
+/// How long a fault waits for a leader, and for other faults to release its targets. A fault that
+/// replaces a member holds its target until the new member votes.
+const START_TIMEOUT: Duration = PROMOTION_TIMEOUT.saturating_add(Duration::from_mins(3));
 /// The time for clients to finish the retries that earlier faults caused.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
