@@ -12,8 +12,8 @@ use crate::units;
 /// How long a token has to produce its next wrong result, and how long it is then correct. Without
 /// the pause, a call and its repetition could be wrong in the same way, which no node can detect.
 const PERIOD: Duration = Duration::from_millis(250);
-/// The most results that are counted up to the wrong one. The position varies, so that every call
-/// of an operation gets its turn.
+/// In each period, the nth result of an HSM is wrong, and n cycles from 1 to this number. An
+/// operation makes several HSM calls, and a fixed n would tend to hit the same one.
 const POSITION_MAX: u32 = 7;
 
 impl Injection<'_> {
@@ -55,7 +55,7 @@ async fn corrupt_repeatedly(tokens: &[&Quirks], functions: &mut Vec<String>) {
     }
 }
 
-/// Makes the tokens correct again, and returns the functions that had a wrong result.
+/// Stops injecting wrong results, and returns the names of the PKCS#11 functions that returned one.
 fn stop_corrupting(tokens: &[&Quirks]) -> Vec<String> {
     let stop = |token: &&Quirks| {
         token.set("");
