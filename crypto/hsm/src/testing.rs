@@ -162,6 +162,7 @@ impl Session for RemovableSession {
         canary: &[u8],
     ) -> Result<(), Fault> {
         self.unwrap_share()?;
+        self.wrong.delay_import();
         self.session()?.import_kek(name, kek, share, canary)
     }
 

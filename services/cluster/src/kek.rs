@@ -5,6 +5,7 @@
 //! and the Raft membership ([`StateObserver`]), computes `next_steps`, and executes them
 //! ([`Reconciler`]). No plan is kept in memory, so a new leader resumes from the replicated state.
 
+mod activation;
 mod bulk_rotation;
 mod damaged;
 mod exposures;
@@ -25,6 +26,7 @@ mod steps;
 mod succession;
 mod verified_kits;
 
+pub(crate) use activation::await_leader_import;
 pub(crate) use bulk_rotation::BulkRotator;
 pub(crate) use damaged::DamagedVersions;
 pub(crate) use generator::EpochGenerator;

@@ -30,6 +30,8 @@ pub enum Corruption {
     StuckBit,
     /// Every unwrapped key is correct, but takes this long.
     Delay(Duration),
+    /// Every import of a KEK is correct, but takes this long.
+    ImportDelay(Duration),
     /// In this many new KEKs, the copy for the recipient at this position.
     Share {
         position: usize,
@@ -76,6 +78,13 @@ impl WrongResults {
         {
             *keks -= 1;
             flip_if(true, share);
+        }
+    }
+
+    pub(super) fn delay_import(&self) {
+        let corruption = *lock(&self.0);
+        if let Some(Corruption::ImportDelay(delay)) = corruption {
+            std::thread::sleep(delay);
         }
     }
 

@@ -10,7 +10,7 @@ use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
 use crate::backups::ConnectedBackups;
 use crate::cluster_ca::CertificateManager;
 use crate::handles::Handles;
-use crate::kek::RewrapChecker;
+use crate::kek::{RewrapChecker, await_leader_import};
 use crate::leadership::PreferredZone;
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::joining::{AdmissionHandler, JoinHandler};
@@ -91,6 +91,7 @@ impl PeerHandler {
                 Ok(MemberResponse::Format { most: self.handles.local.node().format_max })
             }
             MemberRequest::AcknowledgeEpoch { epoch } => {
+                await_leader_import(&self.handles, &self.slot, epoch).await?;
                 self.reporter.commit(from, MemberReport::Acknowledged(epoch)).await.map(done)
             }
             MemberRequest::ForgotEpoch { epoch } => {

@@ -345,6 +345,25 @@ async fn a_wrong_copy_of_a_kek_for_a_member_or_a_kit_is_harmless() {
     history.test.cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_kek_waits_for_a_leader_that_imports_it_slowly() {
+    let cluster = TestCluster::three_nodes().await;
+    cluster.create_key("k").await;
+    let leader = cluster.leader().node_id();
+    // This is longer than the leader lets one acknowledgement wait, so the followers must retry.
+    cluster.wrong_results(leader).set(Corruption::ImportDelay(Duration::from_secs(3)));
+    let old = cluster.active_epoch();
+    cluster.start_rotation().await;
+    cluster
+        .wait_until("the KEK is active", |cluster| cluster.active_epoch().epoch > old.epoch)
+        .await;
+    assert!(cluster.active_epoch().acknowledged.contains(&leader));
+    cluster.create_key("under-the-new-kek").await;
+    cluster.encrypt("k").await;
+    cluster.until_rotated(&old).await;
+    cluster.stop().await;
+}
+
 /// The fault affects only keys under the old KEK, so the token passes its own checks.
 async fn one_of_three_is_outvoted(corruption: fn(hsm::KekId) -> Corruption, is_leader: bool) {
     let mut cluster = TestCluster::three_nodes().await;
