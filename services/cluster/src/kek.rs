@@ -24,6 +24,7 @@ mod rewrap;
 mod rewrap_check;
 mod steps;
 mod succession;
+mod verification_cache;
 mod verified_kits;
 
 pub(crate) use activation::await_leader_import;

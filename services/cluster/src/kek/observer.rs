@@ -8,16 +8,17 @@ use model::{
     Cluster, EpochState, Exposure, KekEpoch, KekPolicy, Kit, Member, MembershipState, Succession,
     WrapCounts, view,
 };
-use model_types::{Epoch, KekId, KitId, Time};
+use model_types::{Epoch, KekId, KitId, NodeId, Time};
 use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
+use trust::{KitStatement, MemberStatement, TrustRoot};
 use wrapping::Unwrapper;
 
 use super::damaged::DamagedVersions;
 use super::observed_state::{ObservedState, RaftProgress, VersionCounts};
 use super::presence::KekPresence;
 use super::rejected_shares::RejectedShares;
-use super::verified_kits::VerifiedKitCache;
+use super::verification_cache::VerificationCache;
 use super::{outgoing, verified_kits};
 use crate::handles::Handles;
 use crate::lock::lock;
@@ -36,7 +37,8 @@ struct Inner {
     rejected_shares: RejectedShares,
     presence: KekPresence,
     canary: Mutex<Option<KekId>>,
-    kits: Mutex<VerifiedKitCache>,
+    members: Mutex<VerificationCache<Member, BTreeMap<NodeId, MemberStatement>>>,
+    kits: Mutex<VerificationCache<Kit, BTreeMap<KitId, KitStatement>>>,
 }
 
 /// The records that the reconciler needs, from one consistent read of the replicated state.
@@ -72,7 +74,8 @@ impl StateObserver {
             rejected_shares,
             presence: KekPresence::default(),
             canary: Mutex::default(),
-            kits: Mutex::default(),
+            members: Mutex::new(VerificationCache::new(verify_members)),
+            kits: Mutex::new(VerificationCache::new(verified_kits::verify_kits)),
         }))
     }
 
@@ -83,12 +86,7 @@ impl StateObserver {
         let slot_healthy = unwrapper.is_healthy();
         let present = self.0.keks_in_slot(&stored.epochs, slot_healthy).await;
         let pinned = roster.pinned();
-        let statements = stored
-            .members
-            .iter()
-            .filter_map(|member| member.verified(&pinned).ok())
-            .map(|statement| (statement.node, statement))
-            .collect();
+        let statements = lock(&self.0.members).get(&pinned, &stored.members);
         let alone = roster.peers().len() == 1;
         let is_confirmed = alone || roster.locations().is_own_confirmed();
         let status = handles.replica.status();
@@ -229,6 +227,15 @@ impl Inner {
             }
         }
     }
+}
+
+/// Returns the statements of the members whose operator signatures are valid.
+fn verify_members(pinned: &TrustRoot, members: &[Member]) -> BTreeMap<NodeId, MemberStatement> {
+    members
+        .iter()
+        .filter_map(|member| member.verified(pinned).ok())
+        .map(|statement| (statement.node, statement))
+        .collect()
 }
 
 /// Returns whether `member` is this node's record and has outdated addresses or an outdated zone.

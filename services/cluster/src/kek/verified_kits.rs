@@ -1,7 +1,6 @@
 //! Verifies that recovery kits are signed by enough operators.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use hsm::HsmError;
 use model::Kit;
@@ -9,30 +8,6 @@ use model_types::KitId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trust::{KitStatement, StatementError, TrustRoot};
-
-/// Caches the result of verifying the recovery kits against the current operator keys.
-#[derive(Debug, Default)]
-pub(crate) struct VerifiedKitCache {
-    pinned: Option<Arc<TrustRoot>>,
-    records: Vec<Kit>,
-    kits: BTreeMap<KitId, KitStatement>,
-}
-
-impl VerifiedKitCache {
-    /// Returns the verified recovery kits. Signatures are rechecked only when the kits or the
-    /// operators change.
-    pub(crate) fn get(
-        &mut self,
-        pinned: &Arc<TrustRoot>,
-        records: &[Kit],
-    ) -> BTreeMap<KitId, KitStatement> {
-        if self.pinned.as_ref() != Some(pinned) || self.records != records {
-            let kits = verify_kits(pinned, records);
-            *self = Self { pinned: Some(Arc::clone(pinned)), records: records.to_vec(), kits };
-        }
-        self.kits.clone()
-    }
-}
 
 /// A recovery kit as shown in the cluster status.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -48,7 +23,7 @@ pub struct KitSummary {
 /// Returns the recovery kits that have enough operator signatures and a usable public key. Others
 /// are ignored, so an attacker who can write the state can neither add a kit nor block a KEK
 /// rotation with one.
-fn verify_kits(pinned: &TrustRoot, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
+pub(super) fn verify_kits(pinned: &TrustRoot, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
     kits.iter()
         .filter_map(|kit| match check_kit(pinned, kit) {
             Ok(statement) => Some((statement.id, statement)),
@@ -100,11 +75,14 @@ pub(crate) fn kit_summaries(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use crypto::kit::KitPrivateKey;
     use model_types::Time;
     use trust::Signature;
 
     use super::*;
+    use crate::kek::verification_cache::VerificationCache;
     use crate::test_members::{LINEAGE, operators};
 
     #[test]
@@ -119,7 +97,7 @@ mod tests {
         let bytes = keys[0].sign(crypto::sign::KIT, &statement).to_vec();
         let signatures = vec![Signature { by: keys[0].public().0, bytes }];
         let records = [Kit { statement, signatures, pinned_at: Time(0) }];
-        let mut known = VerifiedKitCache::default();
+        let mut known = VerificationCache::new(verify_kits);
         assert!(known.get(&Arc::new(before), &records).is_empty());
         assert!(known.get(&Arc::new(after), &records).contains_key(&id));
     }
