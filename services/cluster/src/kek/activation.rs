@@ -15,12 +15,14 @@ use tokio::time::Instant;
 use crate::handles::Handles;
 use crate::peer::client::LEADER_RPC_TIMEOUT;
 
-/// A leader that cannot import a KEK must not block the rotation, which may follow a lost HSM.
+/// How long a new KEK waits for the leader. The wait is limited because a rotation can be urgent,
+/// for example when the old KEK is in an HSM that was stolen.
 const LEADER_IMPORT_TIMEOUT: Span = Span(15_000);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Waits until another member's acknowledgement of `epoch` may be committed. Fails before that
-/// member's request times out, and the member then retries.
+/// Runs on the leader, and delays a follower's acknowledgement of `epoch` while the leader is still
+/// importing that KEK. Returns an error after half of the follower's RPC timeout, and the follower
+/// then sends its acknowledgement again.
 pub(crate) async fn await_leader_import(
     handles: &Handles,
     slot: &Slot,

@@ -25,7 +25,7 @@ impl<Record: Clone + PartialEq, Verified: Clone> VerificationCache<Record, Verif
         Self { verify, last: None }
     }
 
-    /// Verifies the records again only if they or the operators have changed.
+    /// Returns the cached result, unless the records or the trusted operator keys have changed.
     pub(super) fn get(&mut self, pinned: &Arc<TrustRoot>, records: &[Record]) -> Verified {
         self.last.take_if(|last| last.pinned != *pinned || last.records != records);
         let entry = self.last.get_or_insert_with(|| Entry {
