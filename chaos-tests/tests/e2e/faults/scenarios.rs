@@ -4,6 +4,7 @@ use std::process::Command;
 
 use chaos_tests::dev_cluster::binary;
 use chaos_tests::random::Random;
+use chaos_tests::report::Report;
 use tempfile::TempDir;
 
 pub(super) fn chaos() -> Command {
@@ -74,13 +75,16 @@ scenarios!(
     zone_loss
 );
 
-/// XKS callers fall back to the native API, so only their count shows that they took part.
+/// XKS callers fall back to the native API, so only their share of the operations shows that they
+/// took part. The number of operations depends on the machine.
 #[test]
 fn leader_transfer() {
     let report =
         std::fs::read_to_string(run("leader-transfer").path().join("report.json")).unwrap();
     let (before, _) = report.split_once(" through XKS").unwrap();
-    assert!(before.rsplit(' ').next().unwrap().parse::<u64>().unwrap() > 100);
+    let through_xks: usize = before.rsplit(' ').next().unwrap().parse().unwrap();
+    let operations = serde_json::from_str::<Report>(&report).unwrap().operations;
+    assert!(through_xks * 25 > operations, "only {through_xks} of {operations} used XKS");
 }
 
 #[test]
