@@ -48,8 +48,12 @@ pub(super) struct BackupCluster {
 impl BackupCluster {
     /// Starts one node for each folder name, and waits for the first chain.
     pub(super) async fn start(folders: &[&str]) -> Self {
-        let mut this =
-            Self { cluster: TestCluster::single_node().await, identities: Identities::generate() };
+        Self::from_single_node(TestCluster::single_node().await, folders).await
+    }
+
+    /// Like [`Self::start`], with a first node that is already running. That node is restarted.
+    pub(super) async fn from_single_node(cluster: TestCluster, folders: &[&str]) -> Self {
+        let mut this = Self { cluster, identities: Identities::generate() };
         for (node, folder) in (1..).zip(folders) {
             this.configure(NodeId(node), folder);
             if node == 1 {

@@ -68,6 +68,15 @@ impl RestartInfo {
     }
 }
 
+/// The name of a file that marks a cluster's directory.
+const LONG_ELECTION_TIMEOUTS: &str = "long-election-timeouts";
+
+/// Gives the nodes that start in `dir` from now on such long election timeouts that a busy machine
+/// does not cause an election.
+pub(super) fn use_long_election_timeouts(dir: &Path) {
+    std::fs::write(dir.join(LONG_ELECTION_TIMEOUTS), "").unwrap();
+}
+
 pub(super) fn token_path(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.token"))
 }
@@ -116,7 +125,12 @@ pub(super) async fn assemble_with(
     bootstrap: impl AsyncFnOnce(&Replica),
 ) -> Result<TestNode, OpenError> {
     let schedule = backups::schedule_of(&dir);
-    let config = raft_store::Config::new(dir, id, cluster, roster.lineage());
+    let has_long_election_timeouts = dir.with_file_name(LONG_ELECTION_TIMEOUTS).exists();
+    let mut config = raft_store::Config::new(dir, id, cluster, roster.lineage());
+    if has_long_election_timeouts {
+        config.election_min = Duration::from_secs(3);
+        config.election_max = Duration::from_secs(4);
+    }
     // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
     // slower networks.
     let slower: u32 =

@@ -9,6 +9,7 @@ use model_types::{KeyId, KitId, LongWait, Origin, Protection, Scheme, Version};
 use wrapping::KeyBinding;
 
 use super::backups::BackupCluster;
+use super::node::use_long_election_timeouts;
 use super::*;
 
 const IMPORTED: [u8; 32] = [7; 32];
@@ -106,7 +107,10 @@ struct History {
 
 impl History {
     async fn start() -> Self {
-        let test = BackupCluster::start(&["backups"; 3]).await;
+        let cluster = TestCluster::single_node().await;
+        // The steps call the leader directly, so they cannot continue during an election.
+        use_long_election_timeouts(cluster.dir.path());
+        let test = BackupCluster::from_single_node(cluster, &["backups"; 3]).await;
         let kits = [(); 2].map(|()| KitPrivateKey::generate().unwrap());
         test.cluster.pin(&kits[0], "first").await.unwrap();
         test.cluster.until_escrowed(&kits[0], 3).await;
