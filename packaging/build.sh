@@ -56,7 +56,9 @@ cp packaging/debian/control "$work/debian"
     # Debian's tools take the version from a changelog.
     printf 'strongroom (%s) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' "$version" \
         "$(sed -n 's/^Maintainer: //p' debian/control)" "$(date --rfc-email --date "@$SOURCE_DATE_EPOCH")" >debian/changelog
-    dpkg-shlibdeps "$usr/bin/strongroom" "$usr/$library"
+    # A GCC that was installed beside Debian's may put its own libgcc first on the loader's path. No package owns that file.
+    multiarch=$(dpkg-architecture --query DEB_HOST_MULTIARCH)
+    dpkg-shlibdeps -l"/lib/$multiarch" -l"/usr/lib/$multiarch" "$usr/bin/strongroom" "$usr/$library"
     dpkg-gencontrol -Pdebian/strongroom
     dpkg-deb --root-owner-group --build debian/strongroom "$out"
 )
