@@ -75,8 +75,9 @@ scenarios!(
     zone_loss
 );
 
-/// XKS callers fall back to the native API, so only their share of the operations shows that they
-/// took part. The number of operations depends on the machine.
+/// The scenario would also pass if every caller of the External Key Store (XKS) API fell back to the
+/// native API, so this test checks that XKS was used. It checks a share of the operations, because
+/// their number depends on the speed of the machine.
 #[test]
 fn leader_transfer() {
     let report =

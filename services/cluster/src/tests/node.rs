@@ -68,11 +68,11 @@ impl RestartInfo {
     }
 }
 
-/// The name of a file that marks a cluster's directory.
+/// If a cluster's directory has a file of this name, its nodes start with long election timeouts.
 const LONG_ELECTION_TIMEOUTS: &str = "long-election-timeouts";
 
-/// Gives the nodes that start in `dir` from now on such long election timeouts that a busy machine
-/// does not cause an election.
+/// Lengthens the election timeouts of the cluster in `dir`, so that a busy machine does not cause an
+/// election. Nodes that are already running keep their timeouts until they restart.
 pub(super) fn use_long_election_timeouts(dir: &Path) {
     std::fs::write(dir.join(LONG_ELECTION_TIMEOUTS), "").unwrap();
 }
