@@ -1,8 +1,9 @@
 """Takes nodes on real tokens through their whole life."""
 
+import sqlite3
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -89,6 +90,20 @@ def test_probe_in_use(tmp_path: Path, stack: ExitStack, factory: DeviceFactory |
         assert warning not in node.log.read_text()
     node.kill()
     assert node.start(), node.log.read_text()
+    node.wait_until_it_decrypts(sealed)
+
+
+def test_start_while_the_tpm_database_is_locked(tmp_path: Path, stack: ExitStack) -> None:
+    node = Node(tmp_path / "locked", stack, tpm)
+    node.create_cluster()
+    sealed = node.encrypt()
+    node.kill()
+    with ThreadPoolExecutor() as threads:
+        with closing(sqlite3.connect(node.device.folder / "tpm2_pkcs11.sqlite3")) as database:
+            database.execute("BEGIN EXCLUSIVE")
+            started = threads.submit(node.start)
+            wait_for(lambda: "database is locked" in node.log.read_text())
+        assert started.result(), node.log.read_text()
     node.wait_until_it_decrypts(sealed)
 
 

@@ -24,6 +24,9 @@ static LIBRARIES: Mutex<BTreeMap<PathBuf, Arc<Library>>> = Mutex::new(BTreeMap::
 /// The delays between successive reinitializations of the module while calls keep failing.
 const BACKOFF: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(5)];
+/// The delays between the attempts to initialize a module that no token uses yet.
+const START_RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_millis(100), Duration::from_millis(400), Duration::from_millis(1500)];
 /// How long to wait for PKCS#11 calls in progress to return before the module can be finalized.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -71,7 +74,7 @@ impl Library {
         };
         let mut users = lock(&library.users);
         if *users == 0 {
-            library.initialize().map_err(|error| OpenError::ModuleFailed {
+            library.initialize_with_retries().map_err(|error| OpenError::ModuleFailed {
                 reason: describe(&error),
                 advice: "Check that the server's user can read the module's own configuration, \
                          that [hsm.environment] has its variables, and that the vendor's service runs"
@@ -186,6 +189,18 @@ impl Library {
         if self.is_backing_off.swap(false, Ordering::AcqRel) {
             *lock(&self.backoff) = Backoff::default();
         }
+    }
+
+    /// Retries after `CKR_GENERAL_ERROR`. `tpm2-pkcs11` returns that code while another process
+    /// writes to its database, instead of waiting for the lock.
+    fn initialize_with_retries(&self) -> Result<(), Error> {
+        for delay in START_RETRY_DELAYS {
+            match self.initialize() {
+                Err(Error::Pkcs11(RvError::GeneralError, _)) => std::thread::sleep(delay),
+                result => return result,
+            }
+        }
+        self.initialize()
     }
 
     fn initialize(&self) -> Result<(), Error> {
