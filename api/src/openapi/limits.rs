@@ -361,7 +361,7 @@ pub(super) fn for_parameter(path: &str, name: &str) -> Value {
             "pattern": format!("{}|^id:[0-9a-fA-F]{{32}}$", KeyName::PATTERN),
             "maxLength": KeyName::MAX,
         }),
-        "key" if path.ends_with("/aliases") => key_name(),
+        "key" if path.ends_with("/aliases") || path.ends_with("/permissions") => key_name(),
         "alias" => {
             json!({"pattern": format!("^[a-zA-Z0-9/_-]{{1,{ALIAS_NAME_MAX}}}$"), "not": {"pattern": "^aws/"}})
         }
@@ -374,7 +374,7 @@ pub(super) fn for_parameter(path: &str, name: &str) -> Value {
         "namespace" if path.ends_with("/inventory") => json!({"pattern": Name::PATTERN}),
         "id" if path.contains("/sinks/") => json!({"pattern": PLAIN_NAME}),
         "version" => return number(u32::MAX.into()),
-        "from" | "to" if path.ends_with("/entries") => {
+        "from" | "to" if !path.ends_with("/consistency") => {
             json!({"pattern": TIME, "format": "date-time"})
         }
         "leaf" | "after_leaf" | "from" | "to" => {

@@ -393,6 +393,19 @@ fn access_examples_deserialize() {
 }
 
 #[test]
+fn query_parameters_that_are_times_have_that_format() {
+    let mut times = 0;
+    visit(&parsed()["paths"], "", &mut |place, fields| {
+        if fields.get("in").is_some_and(|location| location == "query") {
+            let is_time = text(&fields["description"]).ends_with(" time");
+            assert_eq!(fields["schema"]["format"] == "date-time", is_time, "{place}: {fields:?}");
+            times += usize::from(is_time);
+        }
+    });
+    assert!(times > 0);
+}
+
+#[test]
 fn links_lead_to_operations_and_their_parameters() {
     let document = parsed();
     let mut operations = BTreeMap::new();

@@ -29,7 +29,8 @@ REASONS = [
     ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
     ("invalid_argument", r"`purpose` must be|after `activate_at`|less than `period`|needs a `period`"),
-    ("invalid_argument", "`exportable` contradicts `export`"),
+    ("invalid_argument", "`exportable` contradicts `export`|with `azure_kid`, `scheme` must be"),
+    ("malformed", "`version` must be a positive number, and needs `key`"),
     ("invalid_argument", r"`derivation` needs|`(to_)?context` is required|the IV has \d+ bytes, but"),
     ("invalid_argument", r"the attributes and links have \d+ bytes"),
     ("malformed", "signature` must be standard base64"),

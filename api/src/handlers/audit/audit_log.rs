@@ -53,7 +53,7 @@ pub(crate) const STANDALONE: Parameter = Parameter {
     )
 };
 const VERSION: Parameter =
-    text_parameter("version", "Only records that involve this version of `key`");
+    text_parameter("version", "Only records that involve this version. Needs `key`");
 const FROM: Parameter = text_parameter("from", "Only records at or after this time");
 const TO: Parameter = text_parameter("to", "Only records at or before this time");
 pub(crate) const KEY_USERS: &[Parameter] = &[
