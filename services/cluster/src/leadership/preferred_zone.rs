@@ -78,8 +78,8 @@ impl PreferredZone {
             history.record_leader(is_in_zone, Instant::now());
         }
         let should_return = local.is_leader() && !history.has_leader;
-        let healthy = if should_return { self.healthy_voters().await } else { Vec::new() };
-        if let Some(node) = history.next_leader(&healthy, Instant::now()) {
+        let voters = if should_return { self.poll_voters().await } else { BTreeMap::new() };
+        if let Some(node) = history.next_leader(&voters, Instant::now()) {
             tracing::info!(zone = history.zone, "the leadership returns to the preferred zone");
             // If the transfer fails, the next check counts that as a loss.
             history.record_leader(true, Instant::now());
@@ -88,20 +88,35 @@ impl PreferredZone {
         Ok(())
     }
 
-    async fn healthy_voters(&self) -> Vec<NodeId> {
-        let mut candidates = self.leadership.candidates();
-        // A leader with a skewed clock or a slow disk would hand over again at once.
-        candidates.retain(|voter| !self.leadership.has_slower_disk(voter.node));
-        candidates
-            .retain(|voter| voter.is_preferred && !self.leadership.clocks.is_skewed(voter.node));
+    async fn poll_voters(&self) -> BTreeMap<NodeId, Health> {
+        let leadership = &self.leadership;
+        let mut candidates = leadership.candidates();
+        // A leader with a skewed clock would hand over again at once.
+        candidates.retain(|voter| voter.is_preferred && !leadership.clocks.is_skewed(voter.node));
         let polls = candidates.into_iter().map(|voter| async move {
             let rpc = PeerRpc::Condition(ConditionRpc::CanLead);
-            let can_lead =
-                self.peer_client.rpc_with_timeout(voter.node, &rpc, BROADCAST_TIMEOUT).await;
-            can_lead.unwrap_or(false).then_some(voter.node)
+            let reply = self.peer_client.rpc_with_timeout(voter.node, &rpc, BROADCAST_TIMEOUT);
+            let health = match reply.await {
+                Ok(true) if leadership.has_slower_disk(voter.node) => Health::Slow,
+                Ok(true) => Health::Healthy,
+                Err(_) if leadership.handles.replica.is_responding(voter.node) => Health::Slow,
+                Ok(false) | Err(_) => Health::Unhealthy,
+            };
+            (voter.node, health)
         });
-        join_all(polls).await.into_iter().flatten().collect()
+        join_all(polls).await.into_iter().collect()
     }
+}
+
+/// The result of one poll of a voter in the preferred zone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Health {
+    Healthy,
+    /// The voter responds to Raft, but its latest sync was slow or it did not answer the poll in
+    /// time. That happens now and then on any busy machine, so it postpones a transfer but does not
+    /// restart the wait.
+    Slow,
+    Unhealthy,
 }
 
 /// What this node has seen of the preferred zone since the setting last changed.
@@ -126,12 +141,17 @@ impl ZoneHistory {
         self.has_leader = is_in_zone;
     }
 
-    /// Records which voters of the zone are healthy, and returns one that has been for long enough.
-    fn next_leader(&mut self, healthy: &[NodeId], now: Instant) -> Option<NodeId> {
-        let since = |node: &NodeId| (*node, self.healthy_since.get(node).copied().unwrap_or(now));
-        self.healthy_since = healthy.iter().map(since).collect();
+    /// Records the health of the zone's voters, and returns one that has been healthy for long
+    /// enough. A voter that is missing from `voters` is unhealthy.
+    fn next_leader(&mut self, voters: &BTreeMap<NodeId, Health>, now: Instant) -> Option<NodeId> {
+        self.healthy_since
+            .retain(|node, _| voters.get(node).is_some_and(|health| *health != Health::Unhealthy));
         let wait = self.last_loss.map_or(WAIT_MIN, |(_, wait)| wait);
-        self.healthy_since.iter().find(|(_, since)| now - **since >= wait).map(|(node, _)| *node)
+        voters
+            .iter()
+            .filter(|(_, health)| **health == Health::Healthy)
+            .map(|(node, _)| *node)
+            .find(|node| now - *self.healthy_since.entry(*node).or_insert(now) >= wait)
     }
 }
 
@@ -140,20 +160,39 @@ mod tests {
     use super::*;
 
     /// Simulates a zone with one voter, and returns the seconds at which the leadership returns.
-    fn returns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
+    fn simulate(seconds: u64, health_at: impl Fn(u64) -> Health) -> Vec<u64> {
         let start = Instant::now();
         let mut history = ZoneHistory::default();
         let mut returns = Vec::new();
         for second in 0..seconds {
             let now = start + Duration::from_secs(second);
-            history.record_leader(history.has_leader && is_healthy(second), now);
-            let healthy = (is_healthy(second) && !history.has_leader).then_some(NodeId(1));
-            if history.next_leader(healthy.as_slice(), now).is_some() {
+            let health = health_at(second);
+            history.record_leader(history.has_leader && health != Health::Unhealthy, now);
+            let voters = (!history.has_leader).then_some((NodeId(1), health)).into_iter().collect();
+            if history.next_leader(&voters, now).is_some() {
                 history.record_leader(true, now);
                 returns.push(second);
             }
         }
         returns
+    }
+
+    fn returns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
+        let health_at =
+            |second| if is_healthy(second) { Health::Healthy } else { Health::Unhealthy };
+        simulate(seconds, health_at)
+    }
+
+    #[test]
+    fn slow_voter_postpones_the_return_without_restarting_the_wait() {
+        let returns = |is_slow: fn(u64) -> bool| {
+            simulate(100, |second| if is_slow(second) { Health::Slow } else { Health::Healthy })
+        };
+        assert_eq!(returns(|second| second % 3 == 2), [10]);
+        assert_eq!(returns(|second| (8..15).contains(&second)), [15]);
+        // The wait starts with the first healthy poll.
+        assert_eq!(returns(|second| second < 30), [40]);
+        assert_eq!(returns(|second| second > 0), [0; 0]);
     }
 
     #[test]
