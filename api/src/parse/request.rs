@@ -79,7 +79,7 @@ impl RestRequest {
     }
 
     pub(crate) fn key_name(&self) -> Result<KeyName, ApiError> {
-        key_name(self.segment("name"))
+        key_name("name", self.segment("name"))
     }
 
     /// Returns the id if the path has `id:` and an id in place of the key's name.
@@ -104,7 +104,7 @@ impl RestRequest {
     /// The scope (cluster, namespace or key) of the bindings or policies that the path refers to.
     pub(crate) fn scope(&self) -> Result<RequestTarget, ApiError> {
         match find(&self.path, "name") {
-            Some(name) => key_name(name).map(RequestTarget::Key),
+            Some(name) => key_name("name", name).map(RequestTarget::Key),
             None if self.is_cluster_path => Ok(RequestTarget::Cluster),
             None => Ok(RequestTarget::Namespace),
         }
@@ -175,8 +175,9 @@ pub(crate) fn number<T: FromStr>(text: &str) -> Option<T> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-pub(crate) fn key_name(text: &str) -> Result<KeyName, ApiError> {
-    KeyName::new(text).map_err(|error| ApiError::invalid(format!("`name`: {error}")))
+/// Parses the name of a key. `field` is the parameter or JSON field that an error refers to.
+pub(crate) fn key_name(field: &str, text: &str) -> Result<KeyName, ApiError> {
+    KeyName::new(text).map_err(|error| ApiError::invalid(format!("`{field}`: {error}")))
 }
 
 #[derive(Default, Deserialize)]

@@ -105,7 +105,7 @@ pub(crate) async fn permissions(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let key = call.parameter(KEY.name).map(key_name).transpose()?;
+    let key = call.parameter(KEY.name).map(|key| key_name(KEY.name, key)).transpose()?;
     Reply::from_read(dispatcher.dispatch(&call.request, &ShowPermissions { key }).await?, |found| {
         Reply::json(&wire::Permissions {
             principal: found.principal,

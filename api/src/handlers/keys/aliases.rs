@@ -17,7 +17,7 @@ pub(crate) const LIST: &[Parameter] = &[
 ];
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let name = key_name(&call.json::<wire::PutAlias>()?.key)?;
+    let name = key_name("key", &call.json::<wire::PutAlias>()?.key)?;
     let alias = call.segment("alias").to_owned();
     let request = PutAlias { name, alias, condition: AliasCondition::Any };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |alias| {
@@ -26,7 +26,7 @@ pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let key = call.parameter("key").map(key_name).transpose()?;
+    let key = call.parameter("key").map(|key| key_name("key", key)).transpose()?;
     let request = ListAliases { key, has_key_names: false, page: pagination::page(&call)? };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |(aliases, last)| {
         Reply::json(&wire::Aliases { aliases, next_page_token: pagination::token(last) })

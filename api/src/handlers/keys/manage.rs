@@ -94,7 +94,7 @@ fn new_key(body: wire::CreateKey, public_key: Vec<u8>) -> Result<NewKey, ApiErro
         (None, Some(false)) => Some(Export::None),
         (None, None) => None,
     };
-    let defaults = gateway::default_key(key_name(&body.name)?, body.algorithm);
+    let defaults = gateway::default_key(key_name("name", &body.name)?, body.algorithm);
     Ok(NewKey {
         name: defaults.name,
         algorithm: defaults.algorithm,

@@ -46,7 +46,7 @@ pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) ->
                 is_transit_mac_key: false,
             };
             let request = ExportKey {
-                name: key_name(&key)?,
+                name: key_name("key", &key)?,
                 item,
                 recipient: None,
                 under: Some((name, scheme)),
@@ -157,7 +157,7 @@ pub(crate) async fn back_up(dispatcher: Dispatcher<Services>, call: RestRequest)
 
 pub(crate) async fn restore(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::RestoreKey { backup, name } = call.json()?;
-    let name = name.as_deref().map(key_name).transpose()?;
+    let name = name.as_deref().map(|name| key_name("name", name)).transpose()?;
     manage::change_reply(
         dispatcher
             .dispatch(&call.request, &RestoreKey { backup: backup.0, name, must_be_new: false })

@@ -38,6 +38,7 @@ async fn bad_input_gets_specific_errors_and_changes_nothing() {
     let before = client.all_keys(&ListKeys::default()).await.expect("the list");
 
     let mut rows = requests();
+    rows.extend(invalid_key_fields());
     rows.extend(ciphertexts(&mine, &theirs));
     let mut failures = Vec::new();
     for Row { description, request, codes, expected_detail } in rows {
@@ -397,6 +398,25 @@ fn requests() -> Vec<Row> {
             "255",
         ),
     ]
+}
+
+/// Requests with an invalid key name in a parameter or field that is called `key`.
+fn invalid_key_fields() -> Vec<Row> {
+    let with_key = |request: Request| request.json(&json!({"key": "a b"})).expect("valid JSON");
+    let put_alias = Request::change(Method::PUT, "/v1/aliases/a").expect("an idempotency key");
+    [
+        ("the aliases of an invalid key", Request::get("/v1/aliases?key=a%20b")),
+        ("the permissions on an invalid key", Request::get("/v1/permissions?key=a%20b")),
+        ("an alias for an invalid key", with_key(put_alias)),
+        ("wrapping an invalid key", with_key(Request::usage("/v1/keys/mine/wrap"))),
+    ]
+    .map(|(description, request)| Row {
+        description,
+        request,
+        codes: &["invalid_argument"],
+        expected_detail: "`key`: ",
+    })
+    .into()
 }
 
 /// Returns invalid decrypt requests, all of which must get the same error code.
