@@ -4,6 +4,7 @@
 //! flap. Every node counts the losses, because any of them may be the next leader.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -23,6 +24,8 @@ const WAIT_MIN: Duration = Duration::from_secs(10);
 const WAIT_MAX: Duration = Duration::from_mins(10);
 /// The losses are forgotten after this long without another one.
 const LOSS_MEMORY: Duration = Duration::from_mins(30);
+/// A voter that is slow for longer than this is unhealthy.
+const SLOW_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// Members ping each other every two seconds, so a longer silence means a broken link.
 const SILENCE_MAX: Span = Span(3_000);
 
@@ -113,8 +116,8 @@ impl PreferredZone {
 enum Health {
     Healthy,
     /// The voter responds to Raft, but its latest sync was slow or it did not answer the poll in
-    /// time. That happens now and then on any busy machine, so it postpones a transfer but does not
-    /// restart the wait.
+    /// time. That happens now and then on any busy machine, so it postpones a transfer, and restarts
+    /// the wait only if it lasts.
     Slow,
     Unhealthy,
 }
@@ -127,7 +130,8 @@ struct ZoneHistory {
     has_leader: bool,
     /// When the zone last lost the leadership, and the wait that this loss imposed.
     last_loss: Option<(Instant, Duration)>,
-    healthy_since: BTreeMap<NodeId, Instant>,
+    /// For each healthy voter, its first and its latest healthy poll.
+    healthy_periods: BTreeMap<NodeId, Range<Instant>>,
 }
 
 impl ZoneHistory {
@@ -136,7 +140,7 @@ impl ZoneHistory {
             let recent = self.last_loss.filter(|(at, _)| now - *at < LOSS_MEMORY);
             self.last_loss =
                 Some((now, recent.map_or(WAIT_MIN, |(_, wait)| WAIT_MAX.min(wait * 2))));
-            self.healthy_since.clear();
+            self.healthy_periods.clear();
         }
         self.has_leader = is_in_zone;
     }
@@ -144,14 +148,19 @@ impl ZoneHistory {
     /// Records the health of the zone's voters, and returns one that has been healthy for long
     /// enough. A voter that is missing from `voters` is unhealthy.
     fn next_leader(&mut self, voters: &BTreeMap<NodeId, Health>, now: Instant) -> Option<NodeId> {
-        self.healthy_since
-            .retain(|node, _| voters.get(node).is_some_and(|health| *health != Health::Unhealthy));
+        let next_period = |(node, health): (&NodeId, &Health)| {
+            let period = self.healthy_periods.get(node).cloned();
+            let period = match health {
+                Health::Healthy => Some(period.map_or(now, |period| period.start)..now),
+                Health::Slow => period.filter(|period| now - period.end <= SLOW_GRACE_PERIOD),
+                Health::Unhealthy => None,
+            };
+            Some((*node, period?))
+        };
+        self.healthy_periods = voters.iter().filter_map(next_period).collect();
         let wait = self.last_loss.map_or(WAIT_MIN, |(_, wait)| wait);
-        voters
-            .iter()
-            .filter(|(_, health)| **health == Health::Healthy)
-            .map(|(node, _)| *node)
-            .find(|node| now - *self.healthy_since.entry(*node).or_insert(now) >= wait)
+        let mut periods = self.healthy_periods.iter();
+        periods.find(|(_, period)| period.end - period.start >= wait).map(|(node, _)| *node)
     }
 }
 
@@ -184,15 +193,17 @@ mod tests {
     }
 
     #[test]
-    fn slow_voter_postpones_the_return_without_restarting_the_wait() {
+    fn slow_voter_restarts_the_wait_only_if_it_stays_slow() {
         let returns = |is_slow: fn(u64) -> bool| {
             simulate(100, |second| if is_slow(second) { Health::Slow } else { Health::Healthy })
         };
         assert_eq!(returns(|second| second % 3 == 2), [10]);
-        assert_eq!(returns(|second| (8..15).contains(&second)), [15]);
+        assert_eq!(returns(|second| (9..12).contains(&second)), [12]);
+        assert_eq!(returns(|second| (9..13).contains(&second)), [23]);
         // The wait starts with the first healthy poll.
-        assert_eq!(returns(|second| second < 30), [40]);
-        assert_eq!(returns(|second| second > 0), [0; 0]);
+        assert_eq!(returns(|second| second < 2), [12]);
+        // A slow disk that looks fast now and then does not get the leadership.
+        assert_eq!(returns(|second| second % 5 != 0), [0; 0]);
     }
 
     #[test]
