@@ -7,7 +7,8 @@ use trust::GrantStatement;
 use super::*;
 use crate::membership::joining::challenge;
 use crate::protocol::{
-    ApplyRequest, ChallengeResponse, JoinDetails, JoinRequest, JoinResponse, MemberRequest,
+    ApplyRequest, ChallengeResponse, GrantSignature, JoinDetails, JoinRequest, JoinResponse,
+    MemberRequest,
 };
 
 impl TestCluster {
@@ -345,6 +346,54 @@ async fn a_granted_token_admits_within_its_bounds() {
         .await
         .unwrap();
     rejected(cluster.try_join("kms-2", &token, false).await, unusable_token);
+    cluster.stop().await;
+}
+
+/// A node retries after a timeout, while the leader still commits its first attempt.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overlapping_attempts_of_one_node_are_both_admitted() {
+    let cluster = TestCluster::single_node().await;
+    let leader = cluster.leader();
+    let (_, token) = cluster.granted_token("n*", 1).await;
+    let (presented, seed) = token.rsplit_once('.').unwrap();
+    let slot = open_slot(cluster.dir.path(), "n2");
+    let me = joining_node("n2", &TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let addresses = cluster.addresses();
+    // Without the token's private key, the join stays pending.
+    let (pending_sender, mut pending) = watch::channel(false);
+    let report = |progress| {
+        pending_sender.send_replace(matches!(progress, JoinProgress::Pending { .. }));
+    };
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    tokio::select! {
+        result = join(&slot, presented, &addresses, &me, deadline, report) => panic!("{result:?}"),
+        _ = pending.wait_for(|is_pending| *is_pending) => {}
+    }
+
+    let pending_join = leader.replica().read(|view| view::join(view, NodeId(2)));
+    let statement = pending_join.unwrap().unwrap().statement;
+    let key = OperatorKey::from_seed(&hex::decode(seed).unwrap().try_into().unwrap());
+    let signature = key.sign(GRANTED_MEMBER, &statement.to_bytes()).to_vec();
+    let ask = JoinDetails {
+        token: presented.into(),
+        name: statement.name,
+        enrolment: statement.enrolment,
+        identity: statement.identity.clone(),
+        api_address: me.api_address,
+        peer_address: me.peer_address,
+        zone: me.zone,
+    };
+    let apply = ApplyRequest { ask, replace: false };
+    let request = trust::encode(&JoinRequest::Vouch(Box::new(GrantSignature { apply, signature })));
+    let attempt = async || -> JoinResponse {
+        let from = PeerCaller::NonMember { spki: statement.identity.clone() };
+        trust::decode(&leader.peer_handler.handle_join(from, &request).await.unwrap()).unwrap()
+    };
+    for response in <[_; 2]>::from(tokio::join!(attempt(), attempt())) {
+        let JoinResponse::Admitted(admission) = response else { panic!("{response:?}") };
+        assert_eq!((admission.node, admission.members.len()), (NodeId(2), 2));
+    }
+    slot.close().await;
     cluster.stop().await;
 }
 

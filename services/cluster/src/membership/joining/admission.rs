@@ -136,7 +136,16 @@ impl AdmissionHandler {
         if let Some(join) = &state.join {
             match join.status {
                 JoinStatus::AwaitingApproval => {
-                    return self.handle_pending(&state, join.clone(), attempt, deadline).await;
+                    let result = self.handle_pending(&state, join.clone(), attempt, deadline).await;
+                    // An operator, or an earlier attempt that timed out, can approve the join while
+                    // this attempt runs. The attempt then fails, although the node is a member.
+                    if result.is_err()
+                        && self.is_approved(join.node)?
+                        && !self.has_run(join.node)?
+                    {
+                        return self.admission(join.node);
+                    }
+                    return result;
                 }
                 JoinStatus::Approved if self.has_run(join.node)? => lost = Some(join.node),
                 JoinStatus::Approved => return self.admission(join.node),
@@ -320,6 +329,11 @@ impl AdmissionHandler {
             .map_err(|error| Error::Invalid(error.to_string().into()))?;
         self.handles.system.commit(AdmitGranted { node, statement, signatures }, deadline).await?;
         self.admission(node)
+    }
+
+    fn is_approved(&self, node: NodeId) -> Result<bool, Error> {
+        let join = self.handles.local.read(|view| view::join(view, node))?;
+        Ok(join.is_some_and(|join| join.status == JoinStatus::Approved))
     }
 
     /// Returns whether `node` is a current member that has already taken part in Raft. Being a
