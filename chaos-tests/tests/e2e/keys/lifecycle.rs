@@ -1,5 +1,7 @@
 //! Tests keys of every algorithm through their whole lifecycle and in every state.
 
+use std::time::Duration;
+
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use client::Client;
 use model_types::{Operation, State, StateRule};
@@ -9,6 +11,10 @@ use wire::{Algorithm, Code, TokenRole};
 use crate::e2e::support::audit::eventually;
 use crate::e2e::support::keys::{HELLO, bytes, create, get, import, kinds, patch, post, protect};
 use crate::e2e::support::{figure, until_status};
+
+/// The time to generate an RSA-4096 key is random. Beside other tests, it can exceed the client's
+/// default deadline of 30 s.
+const KEY_GENERATION_DEADLINE: Duration = Duration::from_mins(3);
 
 async fn allow_all(client: &Client) {
     let settings = json!({"draft_algorithms": true, "min_destruction_after": "0s"});
@@ -28,7 +34,7 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 async fn run_every_lifecycle(hsm: Hsm) {
     let cluster = DevCluster::start(&ClusterOptions { hsm, ..ClusterOptions::three_nodes() }).await;
     let other = DevCluster::start(&ClusterOptions::default()).await;
-    let source = cluster.client();
+    let source = cluster.client().with_deadline(KEY_GENERATION_DEADLINE);
     let target = other.client();
     let draft = post(&source, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
     assert_eq!(draft, Err(Code::InvalidArgument));
@@ -56,7 +62,7 @@ async fn run_every_lifecycle(hsm: Hsm) {
     post(&source, "/v1/cluster/rotate-kek", json!({})).await.unwrap();
     let has_moved =
         |it: &wire::ClusterStatus| it.kek.epoch > epoch && it.kek.rewrapped == it.kek.total;
-    until_status(&cluster, "all is re-wrapped", std::time::Duration::from_mins(1), has_moved).await;
+    until_status(&cluster, "all is re-wrapped", Duration::from_mins(1), has_moved).await;
     cluster.make_leader((cluster.leader().await + 1) % 3).await;
     assert_eq!(post(&source, "restore", early.clone()).await.unwrap()["name"], all[0].0);
     assert_eq!(post(&target, "restore", early).await, Err(Code::CryptographicFailure));
@@ -92,7 +98,7 @@ async fn run_every_lifecycle(hsm: Hsm) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_follows_the_key_state_table() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let client = cluster.client();
+    let client = cluster.client().with_deadline(KEY_GENERATION_DEADLINE);
     let mut responses = 0;
     allow_all(&client).await;
     for (algorithm, purpose) in kinds() {
