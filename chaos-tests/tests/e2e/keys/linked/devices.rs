@@ -15,6 +15,7 @@ use super::{
     P256, await_signing_problem, link, link_command, run, sign, start_sharing, token_with,
 };
 use crate::e2e::support::audit::{eventually, run_cli};
+use crate::e2e::support::callers::REQUEST_TIMEOUT;
 use crate::e2e::support::keys::{HELLO, post};
 
 const PIN_INCORRECT: u64 = 0xa0;
@@ -27,9 +28,10 @@ fn generate_with_pin(token: &SigningToken, kind: &str, label: &str) {
     run(token.pkcs11_tool().args(options).arg(kind).args(name));
 }
 
-/// Sends concurrent requests that are not retried, and returns how many succeeded.
+/// Sends concurrent requests that are not retried, and returns how many succeeded. Signatures that
+/// need the PIN run one after another, and each hashes the PIN with Argon2, so the last waits long.
 async fn sign_at_once(cluster: &DevCluster, keys: &[&str]) -> usize {
-    let client = cluster.direct(cluster.leader().await);
+    let client = cluster.client_with(REQUEST_TIMEOUT).pinned(cluster.leader().await);
     join_all(keys.iter().map(|key| sign(&client, key))).await.iter().flatten().count()
 }
 
